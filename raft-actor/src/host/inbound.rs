@@ -255,12 +255,13 @@ impl HostInbound {
         };
         if *message == Carried::Ping {
             self.send_to_host(SendToHost { to: from, group: None, message: Carried::Pong });
+        } else if *message == Carried::Pong {
+            // The answer of a displaced process counts too, because it shows that the old disk still runs.
+            self.joining_hosts.record_answer(from, credit.sender_disk.unwrap_or(directory));
         } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
             tracing::debug!(%from, "dropped a message of a process that another one has displaced");
         } else if let Carried::Purge(message) = message {
             self.send_to_host(PurgeEvent::Received(from, (**message).clone()));
-        } else if *message == Carried::Pong {
-            self.joining_hosts.record_answer(from, directory);
         } else {
             if let Some(meet) = self.joining_hosts.record_waiting(from, directory, &address, group, self.clock.now()) {
                 self.send_to_host(meet);

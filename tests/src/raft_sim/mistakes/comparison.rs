@@ -190,7 +190,8 @@ impl Operator<'_> {
     ///
     /// It also holds if the majority needs a member that has accepted a replay. That member has given up the results that it had, so it is
     /// unconfirmed, and cannot end a dispute that began while it was halted. Clients may have been told the results of either side. FAULTS lists
-    /// this as "any other case". A majority that is complete without such members gets no excuse.
+    /// this as "any other case". A majority that is complete without such members gets no excuse. The operator sees no standings, so this
+    /// also excuses such a member beside a confirmed one, in all tills of its server, until the end of the round.
     ///
     /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
     /// `mistakes_majority_stops_no_member` tests. The tests of `Origin` show that a check does confirm a state.
