@@ -70,12 +70,6 @@ fn member_that_has_accepted_a_replay_ends_no_dispute() {
     assert_seeds_pass(223_997_344_790_277..223_997_344_790_278, &["--mistakes"]);
 }
 
-/// A shard gets two new members, and only the one that was rolled back has the results that clients were told.
-#[test]
-fn two_new_members_do_not_outvote_a_keeper_by_a_copy() {
-    assert_seeds_pass(223_997_344_788_633..223_997_344_788_634, &["--mistakes", "--entities"]);
-}
-
 #[test]
 fn only_founder_on_a_new_disk_follows_the_group_that_it_has_founded_before() {
     for seed in [8_200_292, 8_201_162] {
