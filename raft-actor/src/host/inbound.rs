@@ -256,8 +256,7 @@ impl HostInbound {
         if *message == Carried::Ping {
             self.send_to_host(SendToHost { to: from, group: None, message: Carried::Pong });
         } else if *message == Carried::Pong {
-            // The answer of a displaced process counts too, because it shows that the old disk still runs.
-            self.joining_hosts.record_answer(from, credit.sender_disk.unwrap_or(directory));
+            self.joining_hosts.record_pong(from, credit.sender_disk.unwrap_or(directory), directory);
         } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
             tracing::debug!(%from, "dropped a message of a process that another one has displaced");
         } else if let Carried::Purge(message) = message {

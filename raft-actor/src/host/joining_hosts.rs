@@ -80,6 +80,11 @@ impl JoiningHostsState {
         self.members.get(&group)?.get(&node).copied()
     }
 
+    fn record_answer(&mut self, peer: NodeId, directory: DirectoryId) {
+        self.reached.insert(peer, directory);
+        self.pinged.remove(&peer);
+    }
+
     /// Returns the record of a waiting disk, or `None` if too many hosts wait.
     fn pending(&mut self, node: NodeId, directory: DirectoryId, address: &str, now: Time) -> Option<&mut PendingJoin> {
         if self.waiting.get(&node).is_none_or(|known| known.directory != directory) {
@@ -180,14 +185,18 @@ impl JoiningHosts {
 
     /// Records that this host has connected to another one.
     pub(super) fn record_connected(&self, by: &Hello) {
-        self.record_answer(by.node, by.directory);
+        self.state().record_answer(by.node, by.directory);
     }
 
-    /// Records that a host has answered this one from this disk.
-    pub(super) fn record_answer(&self, peer: NodeId, directory: DirectoryId) {
+    /// Records that a host has answered a ping from the disk `sender`. This host has last admitted it with the disk `admitted`.
+    ///
+    /// The pong of a displaced process counts while a ping is open, because it shows that the old disk still runs. Otherwise it is
+    /// late: the connection may lead to the new disk by now, and no further ping would correct the record.
+    pub(super) fn record_pong(&self, peer: NodeId, sender: DirectoryId, admitted: DirectoryId) {
         let mut state = self.state();
-        state.reached.insert(peer, directory);
-        state.pinged.remove(&peer);
+        if sender == admitted || state.pinged.contains_key(&peer) {
+            state.record_answer(peer, sender);
+        }
     }
 
     /// Returns the hosts that answer this one at present, with their directories.

@@ -224,6 +224,8 @@ pub enum WaitingFor {
     )]
     NoLeader,
     /// The leader was overloaded. Send fewer requests, and retry.
+    ///
+    /// With one build at a time, a leader also puts off a request that it cannot read, until it knows whether the next build takes over.
     #[error("the leader was overloaded")]
     Overloaded,
     /// The leader did not answer. Check that a majority of the voters is running.

@@ -100,7 +100,7 @@ fn new_disk_is_pending_only_while_old_one_is_silent() {
     hosts.on_members_changed(&voters(&[1, 3], None));
     hosts.record_connected(&hello(3, 3));
     assert!(refuse_at(0));
-    hosts.record_answer(3.into(), DirectoryId(3));
+    hosts.record_pong(3.into(), DirectoryId(3), DirectoryId(3));
     assert_eq!((refuse_at(2), waits_at(2)), (true, None), "the old disk answers");
     assert_eq!((refuse_at(4), waits_at(4)), (true, Some(true)), "the old process hangs");
     assert_eq!(waits_at(14), None, "the new process has probably ended");
@@ -108,6 +108,26 @@ fn new_disk_is_pending_only_while_old_one_is_silent() {
     assert_eq!((refuse_at(14), waits_at(14)), (false, Some(true)), "it answers at the member's address");
     hosts.record_admitted(&hello(3, 3), &MembershipClaims::default(), second(14));
     assert_eq!(waits_at(14), None, "the old disk is back");
+}
+
+#[test]
+fn pong_of_a_displaced_process_counts_only_while_a_ping_is_open() {
+    let (node, old_disk, new_disk) = (NodeId::from(3), DirectoryId(3), DirectoryId(34));
+    let hosts = JoiningHosts::default();
+    hosts.on_members_changed(&voters(&[1, 3], None));
+    hosts.record_connected(&hello(3, 3));
+    for at in 0..5 {
+        hosts.record_waiting(node, new_disk, "local:3", GROUP, second(at));
+        assert!(hosts.doubt_member(node, new_disk, second(at)));
+        assert_eq!(waiting(&hosts), [], "the old disk answers each ping");
+        hosts.record_pong(node, old_disk, new_disk);
+    }
+
+    assert!(hosts.doubt_member(node, new_disk, second(5)));
+    hosts.record_connected(&hello(3, 34));
+    hosts.record_pong(node, old_disk, new_disk);
+    assert_eq!(hosts.connected_directory_of(node), Some(new_disk));
+    assert_eq!(waiting(&hosts), [(3, true)]);
 }
 
 #[test]
