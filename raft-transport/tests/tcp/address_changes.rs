@@ -7,11 +7,6 @@ use serde::Deserialize;
 
 use crate::support::*;
 
-/// Returns an address on which nothing listens.
-fn unused_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 /// The operator's list and the log may both be outdated. The host finds the right address, in whichever order it gets
 /// them.
 #[test]
@@ -19,7 +14,7 @@ fn peer_is_found_if_any_of_its_addresses_is_right() {
     let a = Node::start(1);
     let b = Node::start(2);
     let stranger = Node::start(3);
-    let addresses = [b.address.clone(), unused_address(), stranger.address.clone()];
+    let addresses = [b.address.clone(), reserved_address(), stranger.address.clone()];
     for first in 0..addresses.len() {
         for place in 0..addresses.len() {
             a.set_address(b.id, &addresses[(first + place) % addresses.len()]);
@@ -50,7 +45,7 @@ fn member_has_moved_only_if_old_address_fails() {
     let b = Node::start(2);
     let old = b.address.clone();
     a.connect(&b);
-    let second = unused_address();
+    let second = reserved_address();
     a.set_address(b.id, &second);
     a.wait_confirmed_by(b.id);
     b.connect(&a);
@@ -71,7 +66,7 @@ fn member_has_moved_only_if_old_address_fails() {
 fn host_finds_all_members_via_any_one_address() {
     let (a, _b) = connected_pair();
     let tcp = Tcp::bind("127.0.0.1:0").unwrap().options(options());
-    let newcomer = Node::start_on(tcp.seeds([unused_address(), a.address.clone()]), hello(4));
+    let newcomer = Node::start_on(tcp.seeds([reserved_address(), a.address.clone()]), hello(4));
     let is_of = |event: &Event, id| matches!(event, Event::Confirmed(by) if by.node == node(id));
     let mut missing = vec![1, 2];
     newcomer.wait_for_event("confirmations of both", |event| {
@@ -84,7 +79,7 @@ fn host_finds_all_members_via_any_one_address() {
 #[test]
 fn dial_to_old_address_does_not_delay_new_one() {
     let a = Node::start(1);
-    let old = TcpListener::bind("127.0.0.1:0").unwrap();
+    let old = TcpListener::bind(reserved_address()).unwrap();
     let says_it_is_at = |address: &str| {
         let mut greeting = greeting(7, a.id);
         address.clone_into(&mut greeting.hello.address);

@@ -1,5 +1,6 @@
 //! Hosts that use the transport, and sockets with which tests speak its protocol directly.
 
+use std::cell::RefCell;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -15,7 +16,7 @@ use raft_actor::transport::{
     ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, Refusal,
     Transport,
 };
-use raft_test_clusters::Patience;
+use raft_test_clusters::{Patience, PortBlock};
 use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,19 @@ pub(crate) fn hello(id: u64) -> Hello {
         directory: DirectoryId(100 + id),
         address: "127.0.0.1:1".to_owned(),
     }
+}
+
+/// Returns an address on which nothing listens, and which no other test gets until the calling thread ends.
+///
+/// A node keeps dialling a peer that is gone. If the system gave that port to another test, the node could find a peer with the same id there.
+pub(crate) fn reserved_address() -> String {
+    thread_local! {
+        static BLOCKS: RefCell<Vec<PortBlock>> = const { RefCell::new(Vec::new()) };
+    }
+    let block = PortBlock::reserve();
+    let address = block.raft(0);
+    BLOCKS.with_borrow_mut(|blocks| blocks.push(block));
+    address
 }
 
 /// Returns limits with short timeouts.
@@ -158,7 +172,7 @@ impl Node {
     }
 
     pub(crate) fn start_with(hello: Hello, options: TcpOptions) -> Self {
-        Self::start_on(Tcp::bind("127.0.0.1:0").unwrap().options(options), hello)
+        Self::start_on(Tcp::bind(reserved_address()).unwrap().options(options), hello)
     }
 
     pub(crate) fn start_on(tcp: Tcp, mut hello: Hello) -> Self {

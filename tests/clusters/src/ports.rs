@@ -22,7 +22,8 @@ pub struct PortBlock {
 }
 
 impl PortBlock {
-    pub(crate) fn reserve() -> Self {
+    /// Finds a free block, and reserves it.
+    pub fn reserve() -> Self {
         eventually("free ports are found", || {
             let _no_child_inherits_them = lock_out_forks();
             let random = RandomState::new().build_hasher().finish() % 900;

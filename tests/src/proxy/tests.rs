@@ -212,8 +212,10 @@ fn slow_and_delayed_links_lose_nothing() {
 #[test]
 fn connection_to_missing_target_is_reset() {
     let proxies = ProxyRuntime::start().unwrap();
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let link = proxies.link(nobody).unwrap();
+    // This socket never listens, and keeps other tests from getting its port.
+    let nobody = tokio::net::TcpSocket::new_v4().unwrap();
+    nobody.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let link = proxies.link(nobody.local_addr().unwrap()).unwrap();
     let mut client = with_read_timeout(TcpStream::connect(link.address()).unwrap());
     assert_reset(&mut client);
     assert_eq!(link.counts().unreachable, 1);

@@ -21,7 +21,7 @@ use certificates::{Ca, CertificateSpec};
 
 /// Returns a transport on any free port.
 fn bind_any_port() -> Tcp {
-    Tcp::bind("127.0.0.1:0").unwrap().options(options())
+    Tcp::bind(reserved_address()).unwrap().options(options())
 }
 
 fn start_tls_node(id: u64, tls: Tls) -> Node {
