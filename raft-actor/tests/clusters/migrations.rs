@@ -167,7 +167,7 @@ async fn migration_that_fails_only_at_the_switch_leaves_the_old_build_in_charge(
 }
 
 #[actix_rt::test]
-#[expect(clippy::await_holding_lock, reason = "the lock blocks only the threads of the state machines")]
+#[expect(clippy::disallowed_methods, reason = "this test runs in real time")]
 async fn call_of_a_new_handler_fails_before_the_switch_and_waits_during_it() {
     let site = Site::new(3);
     let old = site.found().await;
