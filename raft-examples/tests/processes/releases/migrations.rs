@@ -142,8 +142,14 @@ fn migration_that_panics_differs_between_processes_or_needs_a_replay_never_takes
     expected.deposit_through_all(site);
     assert_eq!(site.builds(2)["in_charge"], old);
 
+    // Commands have to follow the last snapshot. A standby may ask for a snapshot at any time, so all go back before these deposits.
+    for at in 0..2 {
+        set_fault(site, at, "");
+        site.restart(at, Release::Euros, Signal::Terminate, &[]);
+    }
+    site.await_all_serving();
+    expected.deposit_through_all(site);
     site.stop_all(Signal::Kill);
-    (0..2).for_each(|at| set_fault(site, at, ""));
     site.start_all(Release::Cents, &["--accept-replay", &old]);
     await_switch_waiting_for(site, "never runs their commands");
 
