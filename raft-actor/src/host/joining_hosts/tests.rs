@@ -112,7 +112,9 @@ fn new_disk_is_pending_only_while_old_one_is_silent() {
 
 #[test]
 fn pong_of_a_displaced_process_counts_only_while_a_ping_is_open() {
-    let (node, old_disk, new_disk) = (NodeId::from(3), DirectoryId(3), DirectoryId(34));
+    let node = NodeId::from(3);
+    let old_disk = DirectoryId(3);
+    let new_disk = DirectoryId(34);
     let hosts = JoiningHosts::default();
     hosts.on_members_changed(&voters(&[1, 3], None));
     hosts.record_connected(&hello(3, 3));
