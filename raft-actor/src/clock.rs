@@ -246,7 +246,3 @@ impl Future for Sleep {
         Poll::Pending
     }
 }
-
-/// The former name of [`SimulatedWork`].
-#[doc(hidden)]
-pub use SimulatedWork as Work;

@@ -98,7 +98,6 @@
 //! |---|---|
 //! | `actix-web` | the module `web` with the routes for operators, [`RaftHandle`] as an extractor, and errors as HTTP responses |
 //! | `operator-client` | for programs like `raftctl`: writes the requests of `web::bodies`, and reads the answers |
-//! | `sim` | the module `log_storage::sim_disk`, a disk in memory that can crash |
 //!
 //! # The actors
 //! A `RaftNode` runs the members of all groups on its thread. It passes every input to the rules of Raft, which are a pure
@@ -183,6 +182,8 @@ pub mod group;
 pub mod handle;
 mod history;
 pub mod host;
+#[doc(hidden)]
+pub mod internal;
 mod latency;
 mod local_cluster;
 pub mod log_storage;
@@ -204,7 +205,6 @@ mod replication;
 pub mod revision;
 pub mod state_machine;
 mod tasks;
-#[cfg(any(test, feature = "sim"))]
 pub mod test_counter;
 #[cfg(test)]
 mod tests;
@@ -255,9 +255,6 @@ pub use self::{
         BlockingRuntime, Digest, MachineError, QueryContext, Records, SnapshotError, Stamped, View, check_on_disk,
     },
 };
-#[doc(hidden)]
-#[allow(deprecated, reason = "the former names stay available at this path")]
-pub use raft_actor_core::{Absence, LeaseChange, LeaseReads, Membership, Shortfall};
 
 /// Compiles the program in `docs/internals/LAB.md` as a doctest.
 #[cfg(all(doctest, feature = "actix-web"))]

@@ -10,6 +10,7 @@ use crate::host::{
     GROUP, GroupError, GroupOptions, HostBuilder, MemberOptions, NodeThread, Placement, RaftHost, StartError,
     member_option_setters,
 };
+use crate::internal::founded_by_majority;
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
 use crate::transport::LocalNetwork;
@@ -388,8 +389,10 @@ impl<S: StateMachine> LocalCluster<S> {
             let options = GroupOptions::from_member_options(self.builder.member.clone());
             let started = match (known.contains_key(&group), founds) {
                 (true, _) => host.open_group(group, machine, options).await,
-                #[expect(deprecated, reason = "a test may stop a host at once, and the others are to go on")]
-                (false, true) => host.create_group(group, machine, options.members(self.addresses())).await,
+                // A test may stop a host at once, and the others are to go on.
+                (false, true) => {
+                    host.create_group(group, machine, founded_by_majority(options, self.addresses())).await
+                }
                 (false, false) => host.create_group(group, machine, options.join()).await,
             };
             let handle = started.map_err(|error| match error {

@@ -53,15 +53,6 @@ pub fn encode_answer<T: Serialize + DeserializeOwned + Send>(answer: &mut T) -> 
     encoding::encode_answer(answer).map_err(|_| Malformed)
 }
 
-/// Encodes a value as plain MessagePack, which loses a `Some` around `None` or `()`.
-///
-/// # Errors
-/// If the `Serialize` implementation fails.
-#[deprecated(note = "use encode_request or encode_answer, which lose nothing")]
-pub fn encode<T: Serialize>(value: &T) -> Result<Bytes, Malformed> {
-    encoding::encode_to_bytes(value).map_err(|_| Malformed)
-}
-
 /// Decodes an answer of any nesting depth that [`encode_answer`] accepts.
 ///
 /// # Errors
@@ -176,11 +167,3 @@ pub fn keep_alive(client: &str, acknowledged: u64) -> Result<Bytes, Malformed> {
     entry::keep_alive(client, acknowledged, &mut framed).ok_or(Malformed)?;
     Ok(Bytes::from(framed))
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `ObservedAnswer`")]
-pub type Observed = ObservedAnswer;
-
-#[doc(hidden)]
-#[deprecated(note = "use `LastSeenAnswer`")]
-pub type Seen = LastSeenAnswer;

@@ -1,6 +1,6 @@
 //! Runnable programs that use `raft-actor`, only through its public API.
 //!
-//! [`kv`] is a replicated, durable key-value service. The binary `raft-kv` runs it, and `raftctl` ([`ctl`]) operates
+//! The binary `raft-kv` is a replicated, durable key-value service, and `raftctl` operates
 //! its clusters. `accounts` (feature `redb`) is a state machine that keeps its state in a database. The smaller programs
 //! are in `examples/`. The binary `raft-bench` (feature `bench`) runs the measurements of the package `raft-actor-bench`.
 #![forbid(unsafe_code)]
@@ -9,15 +9,6 @@
 
 #[cfg(feature = "redb")]
 pub mod accounts;
-#[doc(hidden)]
-pub mod rebuild;
-
-#[cfg(feature = "bench")]
-pub use raft_actor_bench as bench;
-pub use raft_actor_ctl as ctl;
-#[doc(inline)]
-pub use raft_actor_server::output;
-pub use raft_kv as kv;
 
 /// Compiles the program of the README as a doc-test.
 #[cfg(doctest)]

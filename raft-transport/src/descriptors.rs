@@ -43,7 +43,3 @@ pub enum DescriptorAvailability {
     /// Half of the file descriptors that are reserved for the node are in use. Close the connection at once.
     Exhausted,
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::DescriptorAvailability as Supply;

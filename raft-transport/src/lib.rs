@@ -9,7 +9,6 @@
 //! | feature | adds |
 //! |---|---|
 //! | `tls` | the module `tls`: encrypted connections, with a certificate on both sides |
-//! | `sim` | the module `sim`, which is another name for the package `raft-simulator` |
 //!
 //! # A node on each of three machines
 //! `Server` of the crate `raft-actor-server` sets up the transport for you. With the low-level API, each machine calls a function such as
@@ -77,11 +76,5 @@ use raft_test_support::fuzz;
 #[doc(inline)]
 pub use client::{ClientOptions, RemoteClient};
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};
-#[cfg(feature = "sim")]
-pub use raft_simulator as sim;
 #[doc(inline)]
 pub use tcp::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
-
-// The former name.
-#[doc(hidden)]
-pub use tcp::Count;

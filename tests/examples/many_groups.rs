@@ -1,19 +1,37 @@
 //! A host with 40 groups, for `raft-upgrade --program groups`. Each group is an account, with the routes of the example
-//! `bank`. `raft-upgrade` also builds this file with the released library, so it may use only the API of version 0.1.2.
-#![allow(deprecated, reason = "it creates its groups as programs for version 0.1.2 do")]
+//! `bank`. `raft-upgrade` also builds this file with the released library, so it may use only the API of that release.
 
 use std::path::PathBuf;
 
 use actix_web::web::{self, Data, Json, Path};
 use actix_web::{App, HttpServer, Result};
 use clap::Parser;
-use raft_actor::test_counter::Counter;
 use raft_actor::web::host_routes;
-use raft_actor::{GroupId, GroupOptions, RaftClient, RaftHandle, RaftHost, Settings};
+use raft_actor::{ApplyContext, GroupId, GroupOptions, RaftClient, RaftHandle, RaftHost, Settings, StateMachine};
 use raft_transport::Tcp;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 const GROUPS: u64 = 40;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Counter(u64);
+
+impl StateMachine for Counter {
+    type Command = u64;
+    type Response = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, add: u64) -> u64 {
+        self.0 += add;
+        self.0
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.0
+    }
+}
 
 type Groups = Data<Vec<RaftHandle<Counter>>>;
 
@@ -78,7 +96,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         groups.push(if host.groups().contains_key(&group) {
             host.open_group(group, Counter(0), options).await?
         } else {
-            let options = if args.join { options.join() } else { options.members(args.peer.clone()) };
+            let options = if args.join { options.join() } else { options.founders(args.peer.clone()) };
             host.create_group(group, Counter(0), options).await?
         });
     }

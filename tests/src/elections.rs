@@ -17,7 +17,3 @@ pub use experiment::{ElectionRules, Experiment, Figure16Graph};
 pub use failover_trial::{CAP, NetworkDelays, trial};
 pub use options::Options;
 pub use summary::Summary;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{ElectionRules as Variant, Figure16Graph as Graph};

@@ -29,10 +29,6 @@ pub use workspace_copy::{WorkspaceCopy, WorkspaceCopyError};
 
 use std::path::{Path, PathBuf};
 
-// Former names.
-#[doc(hidden)]
-pub use self::MutationResult as Row;
-
 /// Returns the directory of the workspace.
 pub fn workspace() -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));

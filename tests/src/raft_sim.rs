@@ -42,7 +42,3 @@ pub use single_run::{RunFailure, RunResult, attempt, attempt_recorded};
 pub use slow_parts::{SCENES as SLOW_SCENES, run as run_slow_parts};
 pub use statistics::RunStatistics;
 pub use stopwatch::RunTime;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{EventLogFile as Recording, RunStatistics as Totals};

@@ -21,7 +21,3 @@ pub use latency_model::{Deployment, Operation};
 pub use latency_simulation::simulate;
 pub use options::{EntitiesOptions, GroupsOptions, Options, RegionsOptions, ScaleSubcommand};
 pub use round_trips::RoundTripTimes;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{FleetWorkload as Fleet, RoundTripTimes as RoundTrips, ScaleSubcommand as Topic};

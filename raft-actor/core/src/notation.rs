@@ -228,10 +228,3 @@ pub fn members_of(configuration: &Configuration, separator: &str) -> String {
     }
     members
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-#[deprecated = "use `TracedMemberState`"]
-pub type Moment = TracedMemberState;
-#[doc(hidden)]
-pub use self::dropped_order as void_order;

@@ -1,5 +1,72 @@
+// The package `raft-actor-server` shows the same page, because `cargo doc` keeps only one library of a name.
 #![doc = include_str!("front_page.md")]
 #![forbid(unsafe_code)]
+#![warn(missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(not(feature = "entities"), allow(dead_code, reason = "only the entities use some fields and errors"))]
 
-// This is the library of `raft-actor-server-core`, which has the same name as this one.
-pub use raft_actor_server::*;
+// `server` is the builder. It reads the `config`, and erases the application's types into an `application`. The commands `dev`
+// and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
+// differs between `one_group` and `entities` is behind the trait in `service`. An `embedded` node is the command `node`
+// with the application's `App`.
+mod advice;
+mod application;
+#[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
+mod certificates;
+mod commands;
+mod connection_limit;
+mod dev;
+mod embedded;
+mod embedded_ports;
+#[cfg(feature = "entities")]
+mod entities;
+mod fault_switch;
+mod history;
+mod http_server;
+mod http_socket;
+mod https;
+mod job_orders;
+mod log_command;
+mod node;
+mod node_context;
+mod node_options;
+mod node_slot;
+mod one_group;
+mod open_ports;
+mod program;
+mod raft_transport_setup;
+mod relay;
+mod released_paths;
+mod serve;
+mod server;
+mod service;
+mod snapshot_policy;
+mod status_output;
+mod tasks;
+#[cfg(feature = "tower")]
+mod tower;
+
+pub mod access;
+pub mod browsers;
+pub mod config;
+pub mod data_dir;
+pub mod failure;
+pub mod http;
+pub mod input;
+pub mod options;
+pub mod output;
+pub mod signals;
+
+#[cfg(test)]
+use raft_test_support::fuzz;
+
+#[doc(inline)]
+pub use access::Role;
+pub use embedded::{EmbeddedError, EmbeddedNode};
+#[doc(inline)]
+pub use failure::BoxError;
+pub use node_context::{AccessDenied, NodeSetup, RunningNode};
+pub use node_options::{NodeOptions, PrefixedNodeOptions};
+#[doc(hidden)]
+pub use released_paths::{private_files, program_record};
+pub use server::Server;

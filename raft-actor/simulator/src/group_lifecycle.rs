@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft_actor::consensus::{GroupId, NodeId};
+use raft_actor::internal::founded_by_majority;
 use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{GroupError, GroupOptions, StartError, StopReason};
@@ -216,11 +217,10 @@ impl Engine {
     /// founder that has not met the lost disk since then cannot tell it from a new group on a replaced host.
     fn group_options(&self, node: NodeId) -> GroupOptions {
         let Group { founders, first_disks, .. } = self.group();
-        #[allow(deprecated, reason = "released programs create their groups in this way")]
-        let options = GroupOptions::default()
-            .members(founders.iter().map(|id| (*id, format!("sim:{id}"))))
-            .session_lifetime(self.setup.session_lifetime)
-            .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
+        let options =
+            founded_by_majority(GroupOptions::default(), founders.iter().map(|id| (*id, format!("sim:{id}"))))
+                .session_lifetime(self.setup.session_lifetime)
+                .quiesce_after(self.setup.settings.quiesce_after().unwrap_or(Duration::ZERO));
         let is_initial = (self.selected as u64) < self.setup.groups;
         let is_mistake = self.recreates_groups(node) && is_initial;
         let may_found = !self.node(node).is_wiped || first_disks.contains(&node) || is_mistake;

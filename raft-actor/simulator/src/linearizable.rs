@@ -206,7 +206,3 @@ fn remove_unneeded_answers(operations: &mut Vec<Operation>, refused: &mut impl F
         at_once /= 2;
     }
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::LinearizabilityError as Refused;

@@ -499,12 +499,3 @@ impl fmt::Display for DisplayRequest<'_> {
         }
     }
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::ReportedOutcome as Fate;
-#[doc(hidden)]
-pub use self::RequestKind as Kind;
-#[doc(hidden)]
-#[deprecated = "use `AppliedCommand`"]
-pub type Applied = AppliedCommand;

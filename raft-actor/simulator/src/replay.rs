@@ -289,8 +289,3 @@ fn encode(value: &impl Serialize) -> Option<Vec<u8>> {
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     raft_actor::remote::decode(bytes).ok()
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-#[deprecated = "use `ReplayChecker`"]
-pub type Replay<S> = ReplayChecker<S>;

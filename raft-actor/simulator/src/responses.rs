@@ -147,10 +147,6 @@ impl<'de> Visitor<'de> for FormattingVisitor {
     }
 }
 
-#[doc(hidden)]
-#[deprecated = "use `RecentResponses`"]
-pub type Words = RecentResponses;
-
 #[cfg(test)]
 mod tests {
     use super::*;

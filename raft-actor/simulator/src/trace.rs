@@ -276,9 +276,5 @@ fn format_body(body: &Body) -> String {
     }
 }
 
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::DeliveryStage as Travel;
-
 #[cfg(test)]
 mod tests;

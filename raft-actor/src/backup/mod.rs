@@ -67,7 +67,3 @@ pub use load::load;
 pub use restore::{NewCluster, RestoreReport, restore, restore_on};
 pub use stream::{Backup, BackupStream};
 pub use writer::BackupWriter;
-
-#[doc(hidden)]
-#[deprecated(note = "use `RestoreReport`")]
-pub type Restored = RestoreReport;

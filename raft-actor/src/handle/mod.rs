@@ -99,7 +99,3 @@ pub(crate) use status::advice_on_founders;
 pub(crate) use transfer::{
     TransferLeadership, decode_request as decode_transfer, encode as encode_transfer, from_wire as transfer_from_wire,
 };
-
-#[doc(hidden)]
-#[deprecated(note = "use `UndecodableEntry`")]
-pub type CannotApply = UndecodableEntry;

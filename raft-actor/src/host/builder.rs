@@ -114,21 +114,18 @@ impl Default for HostBuilder {
 impl HostBuilder {
     /// Lets a recovered group continue above this index, instead of one that follows from the clock. The checks of the
     /// simulator need memory for each index.
-    #[cfg(feature = "sim")]
     pub fn index_after_recovery(mut self, index: Option<LogIndex>) -> Self {
         self.index_after_recovery = index;
         self
     }
 
     /// Gives the host this number in place of the hash of its executable, so that a simulation can have several builds.
-    #[cfg(feature = "sim")]
     pub fn executable(mut self, number: u64) -> Self {
         self.executable = Some(number);
         self
     }
 
     /// Lets the host warn as in a build with `panic = "abort"`. Cargo builds no test with that setting.
-    #[cfg(feature = "sim")]
     #[doc(hidden)]
     pub fn assume_panics_abort(mut self) -> Self {
         self.panics_abort = true;

@@ -8,8 +8,8 @@ use super::member_options::{MemberOptions, member_option_setters};
 
 /// Options of one of several groups on a host; see [`RaftHost::create_group`](super::RaftHost::create_group).
 ///
-/// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, the
-/// [peers](super::HostBuilder::peers) of the host are its [`members`](Self::members). Most other options default to those of the
+/// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, a majority of the
+/// host's [peers](super::HostBuilder::peers) founds it, so one lost disk can found it a second time. Most other options default to those of the
 /// host's builder. [`settings`](Self::settings) replaces all settings of the host, so set `snapshot_every`,
 /// `snapshot_every_bytes`, `log_tail` and `election_priority` again for such a group.
 /// [`queue_limits`](Self::queue_limits) and [`session_lifetime`](Self::session_lifetime) are not taken from the host. Each group has
@@ -20,7 +20,7 @@ pub struct GroupOptions {
     /// The first members of the group. `None`: the peers that were set for the host.
     pub(super) founders: Option<BTreeMap<NodeId, String>>,
     /// Whether all founders have to agree, and not only a majority.
-    pub(super) is_unanimous: bool,
+    pub(crate) is_unanimous: bool,
     pub(super) join: bool,
     pub(super) rejoin: bool,
     pub(super) member: MemberOptions,
@@ -74,24 +74,6 @@ impl GroupOptions {
         self.founders = Some(founders.into_iter().map(|(id, address)| (id.into(), address.into())).collect());
         self.is_unanimous = true;
         self
-    }
-
-    /// Sets the first members of the group with their addresses, including this host. The list must be the same on all
-    /// of them. It has an effect only when the group is created; after that, the group's log contains the members.
-    ///
-    /// A majority of these members founds the group. So a host that has lost its disk must not create the group in this way
-    /// again: with a member that has missed the founding, it could found a second one.
-    ///
-    /// A host that knows that its disk is new waits for all members, but it cannot always know that. So use [`founders`](Self::founders).
-    /// You can switch an existing group to it. A new group begins only if all its founders create it in the same way.
-    #[deprecated(since = "0.1.3", note = "use `founders`, which is also safe after a lost disk")]
-    pub fn members<I, N, A>(self, members: I) -> Self
-    where
-        I: IntoIterator<Item = (N, A)>,
-        N: Into<NodeId>,
-        A: Into<String>,
-    {
-        Self { is_unanimous: false, ..self.founders(members) }
     }
 
     /// Makes this host join a group that runs on other hosts, instead of founding one. It waits until it is added to

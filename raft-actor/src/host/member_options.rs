@@ -472,12 +472,6 @@ macro_rules! member_option_setters {
             self
         }
 
-        #[doc(hidden)]
-        #[deprecated = "use `quiesce_after`"]
-        pub fn rest_after(self, time: std::time::Duration) -> Self {
-            self.quiesce_after(time)
-        }
-
         /// Founds the group with lease reads ([`RaftHandle::read_lease`](crate::RaftHandle::read_lease)), or without
         /// them if this is `None`. All founders must set the same value here, and the same minimum election timeout in
         /// their [`settings`](Self::settings). Both are stored in the log when the group is founded. After that, the

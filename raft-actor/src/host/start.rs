@@ -39,7 +39,6 @@ impl HostBuilder {
     }
 
     /// Like [`start`](Self::start), and also returns the host, which the simulator watches.
-    #[cfg(feature = "sim")]
     #[doc(hidden)]
     pub async fn start_and_show_host<S: StateMachine>(
         self,

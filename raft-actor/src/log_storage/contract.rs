@@ -383,7 +383,3 @@ impl SplitMix {
         (mixed ^ (mixed >> 31)) % n.max(1)
     }
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `ExpectedLog`")]
-pub type Model = ExpectedLog;

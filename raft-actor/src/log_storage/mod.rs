@@ -11,8 +11,6 @@ use std::sync::Arc;
 
 use raft_actor_core::DamageId;
 /// The types that an implementation of [`LogStorage`] needs.
-#[doc(hidden)]
-pub use raft_actor_core::Room;
 pub use raft_actor_core::{
     DiskSpace, Entries, Entry, GroupId, HardState, Log, LogIndex, LogPosition, LogWrite, Payload, Term,
 };
@@ -29,7 +27,6 @@ pub(crate) mod machine_space;
 mod memory;
 mod reclaim_space;
 mod sealed_file;
-#[cfg(any(test, feature = "sim"))]
 pub mod sim_disk;
 pub(crate) mod tombstone;
 mod wal;

@@ -53,12 +53,6 @@ pub mod guide {
     page!(simulation, "guide/SIMULATION.md");
     page!(state_machines, "guide/STATE_MACHINES.md");
     page!(which_api, "guide/WHICH_API.md");
-
-    // The released names of pages that were merged into others.
-    #[doc(hidden)]
-    pub use self::{compatibility as changing_actors, which_api as calls};
-    #[doc(hidden)]
-    pub use super::tutorial::{first_actor as start, three_nodes as cluster};
 }
 
 /// How to operate a cluster. Begin with the [checklist](operate::checklist), or with [INCIDENTS](operate::incidents) if something is wrong.
@@ -76,10 +70,6 @@ pub mod operate {
     page!(shards, "operate/SHARDS.md");
     page!(slow, "operate/SLOW.md");
     page!(upgrading, "operate/UPGRADING.md");
-
-    // The released name of a page that has moved into the changelog.
-    #[doc(hidden)]
-    pub use self::upgrading as releases;
 }
 
 page!(deploy, "deploy/README.md");
@@ -97,20 +87,6 @@ pub mod reference {
     page!(settings, "reference/SETTINGS.md");
     page!(sqlite, "reference/SQLITE.md");
     page!(versions, "reference/VERSIONS.md");
-
-    // The released names of pages that have moved to the error types, and to the README of `raft-kv`.
-    #[doc(hidden)]
-    pub use self::{http as errors, http as kv};
-
-    // The released names of pages whose text is now in the API documentation of their items.
-    #[doc(hidden)]
-    pub use super::guide::{actors as outboxes_and_feeds, simulation as simulator};
-
-    // The released names of pages that were merged into the guide.
-    #[doc(hidden)]
-    pub use super::guide::{
-        clients as sessions, databases as on_disk, reads as lease_reads, state_machines as state_machine_details,
-    };
 }
 
 /// For contributors: how the library works, and how it is tested. Begin with [ARCHITECTURE](internals::architecture).

@@ -47,27 +47,3 @@ pub use recover::{plan, plan_past_fatal_entry, recover, recover_copying, recover
 pub use stored_log::{StoredCommand, StoredLog};
 pub use unproven_entry::UnprovenEntry;
 pub use without_proof::{DroppedEntries, drop_without_proof, plan_without_proof};
-
-#[doc(hidden)]
-#[deprecated(note = "use `RecoveryReport`")]
-pub type Recovery = RecoveryReport;
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectedIdentity`")]
-pub type IdentityFound = InspectedIdentity;
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectedGroup`")]
-pub type GroupFound = InspectedGroup;
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectedSnapshot`")]
-pub type SnapshotFound = InspectedSnapshot;
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectedSegment`")]
-pub type SegmentFound = InspectedSegment;
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectedDamage`")]
-pub type DamageFound = InspectedDamage;

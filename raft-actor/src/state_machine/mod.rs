@@ -79,7 +79,3 @@ pub(crate) use runner::messages::{
 pub(crate) use runner::replay::Replay;
 pub(crate) use runner::setup::OwnDuty;
 pub(crate) use runner::setup::{LoadedMachineProgress, MachineActorSetup};
-
-#[doc(hidden)]
-#[deprecated(note = "use `StateOwner`")]
-pub type Owner = StateOwner;

@@ -463,15 +463,3 @@ impl Refusal {
         }
     }
 }
-
-/// The former name of [`ClusterIncarnationId`].
-#[doc(hidden)]
-pub use ClusterIncarnationId as Incarnation;
-
-#[doc(hidden)]
-#[deprecated(note = "use `MembershipClaims`")]
-pub type Credentials = MembershipClaims;
-
-/// The former name of [`FlowControlCredit`].
-#[doc(hidden)]
-pub use FlowControlCredit as Credit;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::task::{Context, Waker};
 
+use raft_actor::internal::founded_by_majority;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
@@ -246,8 +247,8 @@ async fn invalid_lease_options_create_no_group() {
 #[actix_rt::test]
 async fn non_initial_member_cannot_found_group() {
     let hosts = MultiGroupCluster::start().await;
-    #[expect(deprecated, reason = "with `founders`, this host would join")]
-    let options = GroupOptions::default().members([(2, "local:2"), (3, "local:3")]);
+    // With `founders`, this host would join.
+    let options = founded_by_majority(GroupOptions::default(), [(2, "local:2"), (3, "local:3")]);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("not listed");
     assert!(matches!(error, GroupError::Start(_)), "{error}");
     assert_eq!(ids(&hosts.host(1).groups()), [], "nothing is left of it");

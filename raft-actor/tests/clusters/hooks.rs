@@ -129,16 +129,3 @@ fn wrapper_reaches_the_methods_of_a_replicated_actor() {
     assert!((hooks.pass_on_outboxes)(&mut mailer, &mut heir));
     assert!(heir.0.mails.iter().eq([&7]));
 }
-
-#[test]
-#[expect(deprecated, reason = "released programs call these")]
-fn released_methods_of_the_context_share_its_nesting() {
-    let mut ctx = ApplyContext::for_test(1, Duration::ZERO);
-    *ctx.extension_mut() = Some(Box::new(5_u8));
-    assert!(ctx.nesting.extension.is_some() && ctx.extension().unwrap().is::<u8>());
-    *ctx.last_outbox_id_mut() = 1 << 60;
-    Outbox::default().push(7, &ctx).unwrap();
-    assert_eq!(*ctx.last_outbox_id_mut(), (1 << 60) + 1);
-    ctx.halt_at_unknown_command("too new".into());
-    assert_eq!(ctx.take_failure().unwrap().to_string(), "too new");
-}

@@ -1,8 +1,8 @@
 //! Hosts that come back with an empty directory, or with one of another founding.
-#![expect(deprecated, reason = "released programs create groups with `members`")]
 
 use std::time::Duration;
 
+use raft_actor::internal::founded_by_majority;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
@@ -65,7 +65,9 @@ async fn new_disk_votes_only_in_group_that_added_it() {
         let host = builder(id).start_host().await.expect("starts");
         one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
         if id >= 3 {
-            two.push(create_counter_group(&host, 2, GroupOptions::default().members(local_peers(3..=5))).await);
+            two.push(
+                create_counter_group(&host, 2, founded_by_majority(GroupOptions::default(), local_peers(3..=5))).await,
+            );
         }
         hosts.push(host);
     }
@@ -152,7 +154,7 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     std::fs::remove_dir_all(place.path().join("3")).expect("removes");
     let new = start_host(host_on_disk(&network, place.path(), 3).join()).await;
     let joined = create_counter_group(&new, 1, GroupOptions::default().join()).await;
-    let founded = create_counter_group(&new, 2, GroupOptions::default().members(local_peers(1..=3))).await;
+    let founded = create_counter_group(&new, 2, founded_by_majority(GroupOptions::default(), local_peers(1..=3))).await;
     one[0].change_membership(DesiredMembership::of_voters([1, 2])).await.expect("removes");
     one[0].change_membership(DesiredMembership::of_voters(1..=3).address(3, "local:3")).await.expect("adds");
     assert_eq!((two[0].write(1).await.expect("1 and 2 run"), joined.write(1).await.expect("all run")), (1, 1));
@@ -255,7 +257,9 @@ async fn replaced_host_takes_part_in_a_new_group() {
     }
     let mut members = Vec::new();
     for (group, others) in [(1, [2, 3]), (2, [4, 5])] {
-        let first = create_counter_group(&hosts[0], group, GroupOptions::default().members(local_peers([1]))).await;
+        let first =
+            create_counter_group(&hosts[0], group, founded_by_majority(GroupOptions::default(), local_peers([1])))
+                .await;
         for id in others {
             members.push(create_counter_group(&hosts[id as usize - 1], group, GroupOptions::default().join()).await);
         }
@@ -271,7 +275,10 @@ async fn replaced_host_takes_part_in_a_new_group() {
 
     let mut new = Vec::new();
     for at in [1, 2, 4] {
-        new.push(create_counter_group(&hosts[at], 3, GroupOptions::default().members(local_peers([2, 3, 5]))).await);
+        new.push(
+            create_counter_group(&hosts[at], 3, founded_by_majority(GroupOptions::default(), local_peers([2, 3, 5])))
+                .await,
+        );
     }
     new[2].read(()).await.expect("all founders answer the new disk");
     hosts[1].shutdown().await;

@@ -1,6 +1,5 @@
 //! A message counts only if its disk has a vote, and its sender belongs to the same founding of the group.
 #![expect(clippy::disallowed_methods, reason = "the time of these tests is virtual")]
-#![expect(deprecated, reason = "released programs create groups with `members`")]
 
 use std::io;
 use std::rc::Rc;
@@ -9,6 +8,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::handle::UncountedReason;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::test_counter::Counter;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{DesiredMembership, GroupOptions, NodeId, RaftHandle, RaftHost};
@@ -100,7 +100,7 @@ fn founders(ids: impl IntoIterator<Item = u64>) -> GroupOptions {
 }
 
 fn members(ids: impl IntoIterator<Item = u64>) -> GroupOptions {
-    GroupOptions::default().members(local_peers(ids))
+    founded_by_majority(GroupOptions::default(), local_peers(ids))
 }
 
 fn voters(ids: &[u64]) -> DesiredMembership {
@@ -465,7 +465,7 @@ fn founders_keep_their_own_addresses_of_each_other() {
         let mut group = Vec::new();
         let tunnels = |from| [1, 2, 3].map(|to| (NodeId::new(to), format!("tunnel from {from} to {to}")));
         for id in 1..=3 {
-            group.push(hosts.create(id, 7, GroupOptions::default().members(tunnels(id))).await);
+            group.push(hosts.create(id, 7, founded_by_majority(GroupOptions::default(), tunnels(id))).await);
         }
         for (id, member) in (1..).zip(&group) {
             member.read(()).await.expect("all run");

@@ -436,26 +436,6 @@ fn parse_batch_size(text: &str) -> Result<usize, String> {
     }
 }
 
-/// The former name of [`ClientProtocol`].
-#[doc(hidden)]
-pub use ClientProtocol as Through;
-
-/// The former name of [`ThreadLayout`].
-#[doc(hidden)]
-pub use ThreadLayout as Threads;
-
-/// The former name of [`ComparedSystem`].
-#[doc(hidden)]
-pub use ComparedSystem as Peer;
-
-/// The former name of [`LogStorageKind`].
-#[doc(hidden)]
-pub use LogStorageKind as Store;
-
-/// The former name of [`PlotAxis`].
-#[doc(hidden)]
-pub use PlotAxis as Axis;
-
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;

@@ -12,7 +12,7 @@ use raft_actor_bench::run_with_group_threads;
 use raft_actor_bench::services::{self, ServicesBench};
 use raft_actor_bench::switch::{self, SwitchBench};
 use raft_actor_bench::waiters_and_timers::{self, ActorsBench};
-use raft_examples::output::log_to_stderr;
+use raft_actor_server::output::log_to_stderr;
 use tokio::task::LocalSet;
 
 // Programs name all fields of `RaftBench`, so further options stand beside it.

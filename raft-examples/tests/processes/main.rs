@@ -39,7 +39,6 @@ mod published_packages;
 mod purge;
 mod raftctl;
 mod raftctl_answers;
-mod released_api;
 mod released_data;
 mod releases;
 mod remote_client;

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::examples::seats_are_reserved_once;
 
-const PACKAGES: [&str; 10] = [
+const PACKAGES: [&str; 9] = [
     "raft-actor-core",
     "raft-actor-macros",
     "raft-actor-spec",
@@ -18,7 +18,6 @@ const PACKAGES: [&str; 10] = [
     "raft-simulator",
     "raft-transport",
     "raft-actor-entities",
-    "raft-actor-server-core",
     "raft-actor-server",
     "raft-kv",
 ];

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_examples::kv::state_machine::{Command, Kv, Outcome, Query};
+use raft_kv::state_machine::{Command, Kv, Outcome, Query};
 use raft_test_clusters::eventually;
 use raft_transport::RemoteClient;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use raft_examples::kv::state_machine::{Command as Write, Kv};
+use raft_kv::state_machine::{Command as Write, Kv};
 use raft_transport::RemoteClient;
 use raft_transport::tls::Tls;
 

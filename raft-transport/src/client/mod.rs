@@ -49,13 +49,10 @@ mod simulated;
 mod system;
 
 pub use builder::ClientBuilder;
-pub use response_future::{RemoteAnswer, RemoteAnswers};
-// The former name. A type alias would break `use Trouble::*`.
-#[doc(hidden)]
-pub use error::WaitingFor as Trouble;
 pub use error::{AttemptError, ConnectError, RemoteError, WaitingFor};
 pub use keyed::KeyedClient;
 pub use options::ClientOptions;
+pub use response_future::{RemoteAnswer, RemoteAnswers};
 
 use background_task::SharedClientState;
 use connection_pool::ConnectionPool;

@@ -80,10 +80,6 @@ pub use address::{AddressError, NodeAddress};
 pub use counters::{TcpCounterKind, TcpCounters};
 pub use options::TcpOptions;
 
-// The former name. A type alias would break `use Count::*`.
-#[doc(hidden)]
-pub use self::TcpCounterKind as Count;
-
 use client_frames::ClientFrameBudget;
 pub(crate) use clients::CLIENT_NODE_ID;
 use encryption::WarningThrottle;

@@ -135,7 +135,7 @@ impl WorkspaceCopy {
     /// # Errors
     /// If they do not.
     pub fn check(&self) -> Result<(), WorkspaceCopyError> {
-        self.run_cargo(&["check", "-p", "raft-actor", "-p", "raft-actor-entities", "--features", "raft-actor/sim"])
+        self.run_cargo(&["check", "-p", "raft-actor", "-p", "raft-actor-entities"])
     }
 
     fn run_cargo(&self, arguments: &[&str]) -> Result<(), WorkspaceCopyError> {

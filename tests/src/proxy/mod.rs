@@ -39,10 +39,6 @@ pub use link::Link;
 pub use link_counters::LinkCounts;
 pub use mesh::ProxyMesh;
 
-// Former names.
-#[doc(hidden)]
-pub use self::FlowMode as Flow;
-
 /// What happens to the bytes of one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum FlowMode {

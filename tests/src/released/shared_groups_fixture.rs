@@ -6,7 +6,6 @@
 //! | 2 | created with `members`, so version 0.1.2 records no disks in its configuration |
 //! | 3 | like group 2, and a snapshot has replaced its first entries on all hosts |
 //! | 4 | like group 2, but host 3 was down, and has not created it yet |
-#![allow(deprecated, reason = "released programs create their groups with `members`")]
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -14,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 use raft_actor::backup::{BackupFile, NewCluster, restore_on};
+use raft_actor::internal::founded_by_majority;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Settings};
@@ -87,18 +87,21 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let disks = Disks::from(HOSTS.map(|node| (node, SimDisk::new(node))));
     let (mut hosts, mut told) = (Host::start_all(&HOSTS, &disks).await, BTreeMap::<u64, ClientView>::new());
     for group in [IN_LOG, IN_SNAPSHOT] {
-        join_all(hosts.iter_mut().map(|host| host.create(group, options().members(addresses(HOSTS))))).await;
+        join_all(hosts.iter_mut().map(|host| host.create(group, founded_by_majority(options(), addresses(HOSTS)))))
+            .await;
         told.entry(group).or_default().write(&hosts[0].groups[&group], group).await;
     }
     for (node, host) in (1..).zip(&mut hosts) {
         told[&IN_SNAPSHOT].check(&host.groups[&IN_SNAPSHOT]).await;
         host.groups[&IN_SNAPSHOT].snapshot().await.expect("there is space");
-        host.create(GROWN, if node == 1 { options().members(addresses([1])) } else { options().join() }).await;
+        host.create(GROWN, if node == 1 { founded_by_majority(options(), addresses([1])) } else { options().join() })
+            .await;
     }
     let all = DesiredMembership::of_voters(HOSTS).address(2, "local:2").address(3, "local:3");
     hosts[0].groups[&GROWN].change_membership(all).await.expect("the hosts are added");
     hosts.pop().expect("host 3").host.shutdown().await;
-    join_all(hosts.iter_mut().map(|host| host.create(INCOMPLETE, options().members(addresses(HOSTS))))).await;
+    join_all(hosts.iter_mut().map(|host| host.create(INCOMPLETE, founded_by_majority(options(), addresses(HOSTS)))))
+        .await;
     let mut backups = Vec::new();
     for (group, raft) in &hosts[0].groups {
         // Each group gets another number of commands, so that no group can pass for another one.
@@ -127,7 +130,7 @@ pub async fn continue_shared_groups(disks: &Disks, told: &mut BTreeMap<u64, Clie
     check_and_write(Host::start_all(&[1], &restored).await, &mut in_backups).await;
 
     let mut hosts = Host::start_all(&[2, 3], disks).await;
-    hosts[1].create(INCOMPLETE, options().members(addresses(HOSTS))).await;
+    hosts[1].create(INCOMPLETE, founded_by_majority(options(), addresses(HOSTS))).await;
     check_and_write(hosts, told).await;
     for nodes in [&[1, 3][..], &[1, 2], &HOSTS] {
         check_and_write(Host::start_all(nodes, disks).await, told).await;

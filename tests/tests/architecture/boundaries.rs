@@ -22,7 +22,7 @@ const PACKAGES: [(&str, &str); 13] = [
     ("examples", "raft-examples/examples"),
 ];
 const ENTITIES: &str = "raft-actor/entities/src";
-const SERVER: &str = "raft-actor/server-core/src";
+const SERVER: &str = "raft-actor/server/src";
 
 /// Returns the product code of each file.
 pub(crate) fn code_in(folder: &str) -> BTreeMap<String, String> {

@@ -28,7 +28,7 @@ fn product_uses_no_hidden_item_of_actix() {
         Vec::from_iter(folders.into_iter().flat_map(|folder| find_forbidden_words(folder, &HIDDEN_IN_ACTIX)));
     found.retain(|place| !place.contains(".graceful_shutdown_signal()"));
     // That file says why, and compiles without the item.
-    found.retain(|place| !place.starts_with("raft-actor/server-core/src/http_server/app_config.rs"));
+    found.retain(|place| !place.starts_with("raft-actor/server/src/http_server/app_config.rs"));
     assert_none(found, "use a documented item");
 }
 

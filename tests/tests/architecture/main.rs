@@ -29,7 +29,7 @@ const CRATES: [&str; 15] = [
     "raft-actor/macros/src",
     "raft-actor/simulator/src",
     "raft-actor/spec/src",
-    "raft-actor/server-core/src",
+    "raft-actor/server/src",
     "raft-actor/sqlite/src",
     "raft-transport/src",
     "raft-examples/src",
@@ -97,7 +97,7 @@ fn consensus_has_no_io_dependencies() {
 fn framework_does_not_depend_on_its_transports() {
     let dependencies = manifest_keys("raft-actor/Cargo.toml", "dependencies");
     assert!(dependencies.contains(&"raft-actor-core".to_owned()), "{dependencies:?}");
-    for package in ["raft-transport", "raft-actor-server", "raft-actor-server-core", "raft-actor-sqlite"] {
+    for package in ["raft-transport", "raft-actor-server", "raft-actor-sqlite"] {
         assert!(!dependencies.contains(&package.to_owned()), "{package} depends on raft-actor, never back");
     }
 }
@@ -275,7 +275,7 @@ fn examples_use_only_public_api() {
         "raft-examples/bench/src",
         "raft-examples/kv/src",
         "raft-actor/ctl/src",
-        "raft-actor/server-core/src",
+        "raft-actor/server/src",
         "raft-actor/sqlite/src",
     ] {
         found.extend(find_forbidden_words(folder, &["consensus::", "raft_actor_core"]));

@@ -2,7 +2,7 @@
 
 use crate::assert_none;
 use crate::documents::has_anchor;
-use crate::source::{read, workspace};
+use crate::source::workspace;
 
 /// The links in messages, below `docs`.
 const LINKS: [&str; 30] = [
@@ -47,15 +47,6 @@ const ALERTS: &str = "no-leader node-down member-missing wrong-cluster state-div
     host-missing old-message restore-unfinished shards-under-replicated too-few-zones old-move \
     link-cut date-ahead rollout-unfinished slow-snapshot standby-leads";
 
-/// The pages that early releases name directly in `docs`.
-const MOVED: [&str; 5] = [
-    "reference/METRICS.md",
-    "operate/SECURITY.md",
-    "reference/EVENTS.md",
-    "internals/LAB.md",
-    "internals/BENCHMARKS.md",
-];
-
 fn resolves(link: &str) -> bool {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
     std::fs::read_to_string(workspace().join("docs").join(path)).is_ok_and(|page| has_anchor(&page, anchor))
@@ -66,12 +57,4 @@ fn links_of_released_programs_resolve() {
     let alerts = ALERTS.split_whitespace().map(|anchor| ["reference/METRICS.md", anchor].join("#"));
     let links = LINKS.into_iter().map(str::to_owned).chain(alerts);
     assert_none(links.filter(|link| !resolves(link)).collect(), "released programs print these links");
-}
-
-#[test]
-fn former_paths_forward_to_their_pages() {
-    for path in MOVED {
-        let (_folder, name) = path.split_once('/').expect("the page is in a folder");
-        assert!(read(&format!("docs/{name}")).contains(&format!("]({path})")), "docs/{name} must link to {path}");
-    }
 }

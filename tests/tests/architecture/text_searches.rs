@@ -18,7 +18,7 @@ const ALLOWED: [(&str, &str); 13] = [
     ("encoding/tokens.rs", "\"field `\""),
     ("sqlite/src/readers.rs", "&reason"),
     // clap puts this before each message, and names options only in its text.
-    ("server-core/src/embedded.rs", "\"error: \""),
+    ("server/src/embedded.rs", "\"error: \""),
     ("config/value_origins.rs", "&format!(\"--{name}\")"),
     // The bundled SQLite has one code for all these errors.
     ("sqlite/src/catalog.rs", "\"non-deterministic\""),

@@ -1,7 +1,6 @@
-//! Compatibility with released builds: their data, their messages, and programs that use their API.
+//! Compatibility with released builds: their data and their messages.
 
 mod actor_compatibility;
-mod api;
 mod data_compatibility;
 mod entry_bytes;
 mod wire_compatibility;

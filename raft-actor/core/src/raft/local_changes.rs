@@ -102,47 +102,4 @@ impl Raft {
             },
         }
     }
-
-    /// The former setters have no place for effects. So what they change takes effect, and is checked, with the next step.
-    fn record_for_next_step(&mut self, change: LocalChange) {
-        self.record_local_change(change);
-        self.facts = None;
-    }
-}
-
-#[doc(hidden)]
-#[rustfmt::skip]
-impl Raft {
-    #[deprecated = "use `step_local` with `LocalChange::CannotApply`"]
-    pub fn cannot_apply(&mut self) { self.record_for_next_step(LocalChange::CannotApply) }
-    #[deprecated = "use `step_local` with `LocalChange::DiskBound`"]
-    pub fn bind(&mut self, peer: NodeId, directory: DirectoryId) {
-        self.record_for_next_step(LocalChange::DiskBound { peer, directory })
-    }
-    #[deprecated = "use `step_local` with `LocalChange::Joined`"]
-    pub fn set_joined(&mut self, has_joined: bool) { self.record_for_next_step(LocalChange::Joined(has_joined)) }
-    #[deprecated = "use `step_local` with `LocalChange::DiskSpace`"]
-    pub fn set_disk_space(&mut self, room: DiskSpace) { self.record_for_next_step(LocalChange::DiskSpace(room)) }
-    #[deprecated = "use `step_local` with `LocalChange::DiskSpace`"]
-    pub fn set_room(&mut self, room: DiskSpace) { self.record_for_next_step(LocalChange::DiskSpace(room)) }
-    #[deprecated = "use `step_local` with `LocalChange::FullDiskAllowance`"]
-    pub fn set_allowance(&mut self, bytes: u64) {
-        self.record_for_next_step(LocalChange::FullDiskAllowance(bytes))
-    }
-    #[deprecated = "use `step_local` with `LocalChange::LogTailLimit`"]
-    pub fn limit_log_tail(&mut self, bytes_max: Option<u64>) {
-        self.record_for_next_step(LocalChange::LogTailLimit(bytes_max))
-    }
-    #[deprecated = "use `step_local` with `LocalChange::PostponeSnapshots`"]
-    pub fn postpone_snapshots(&mut self, log_bytes_min: u64) {
-        self.record_for_next_step(LocalChange::PostponeSnapshots(log_bytes_min))
-    }
-    #[deprecated = "use `step_local` with `LocalChange::CheckPresenceBeforePromotions`"]
-    pub fn check_presence_before_promotions(&mut self) {
-        self.record_for_next_step(LocalChange::CheckPresenceBeforePromotions)
-    }
-    #[deprecated = "use `step_local` with `LocalChange::NextChangeOrigin`"]
-    pub fn set_change_origin(&mut self, origin: ChangeOrigin) {
-        self.record_for_next_step(LocalChange::NextChangeOrigin(origin))
-    }
 }

@@ -13,6 +13,7 @@ use futures_util::future::{LocalBoxFuture, join, join_all};
 use futures_util::{StreamExt, stream};
 use raft_actor::consensus::Time;
 use raft_actor::host::HostExtension;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{BecameLeader, GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHost, StartError};
 use tokio::sync::Notify;
@@ -256,11 +257,11 @@ impl LocalMembers {
                 is_stored = !self.destroy(shard, group).await;
             }
             if !is_stored {
-                #[expect(deprecated, reason = "the directory lets only one disk of each host found a group")]
+                // The directory lets only one disk of each host found a group.
                 let options = if placement.is_founded() {
                     group_options().rejoin()
                 } else {
-                    group_options().members(placement.founders.clone())
+                    founded_by_majority(group_options(), placement.founders.clone())
                 };
                 self.try_to_start(shard, group, Some(options)).await;
             }

@@ -225,7 +225,7 @@ pub(super) const SCOPES: &[Scope] = &[
     },
     Scope {
         name: "example_created_again",
-        about: "Fails on purpose: after a lost disk, a group is created again with the deprecated members",
+        about: "Fails on purpose: after a lost disk, a majority founds a group again",
         size: ScopeSize::Example,
         witnesses: &[],
         subject: Subject::Identities(CREATED_AGAIN),

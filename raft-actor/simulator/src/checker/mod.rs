@@ -413,15 +413,5 @@ impl Checker {
     }
 }
 
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::DurableData as Durable;
-#[doc(hidden)]
-#[deprecated = "use `StoredEntry`"]
-pub type Stored<'a> = StoredEntry<'a>;
-#[doc(hidden)]
-#[deprecated = "use `RareSituationCounts`"]
-pub type Situations = RareSituationCounts;
-
 #[cfg(test)]
 mod tests;

@@ -249,7 +249,7 @@ impl Checks {
         if before.term == Term::ZERO && after.term > Term::ZERO && sender.is_some_and(|of| of != member.created_for) {
             self.histories[member.created_for].misled.insert(server);
         }
-        // The deprecated `members` writes a first entry that names only nodes. If another tenant began with the same entry, this log
+        // A founding by a majority writes a first entry that names only nodes. If another tenant began with the same entry, this log
         // is also the beginning of that tenant's, and the program has made the same calls as after a lost disk. The first leader decides.
         if let Some(other) =
             sender.filter(|of| *of != member.created_for && before.term == Term::new(1) && raft.leader().is_some())

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::consensus::Configuration;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::{DesiredMembership, GroupError, GroupId, GroupOptions, NodeId, RaftHandle, RaftHost};
 
 use super::checks::{Checks, Member};
@@ -79,8 +80,7 @@ impl Action {
             Self::OpenOrCreate => {
                 return host.open_or_create_group(group, machine, options.founders(founders)).await.map(Some);
             }
-            #[allow(deprecated, reason = "released programs create their groups in this way")]
-            Self::Found => options.members(founders),
+            Self::Found => founded_by_majority(options, founders),
             Self::Join => options.join(),
             Self::Rejoin => options.rejoin(),
         };
@@ -144,7 +144,7 @@ impl World {
     /// wants to remove.
     ///
     /// Only a leader can remove them, and its election may need them. [`has_majority`](Self::has_majority) counts a founder that has
-    /// yet to create its member, and a new disk that has used `members` waits for the answers of all voters. The operator starts no
+    /// yet to create its member, and a new disk that founds with a majority waits for the answers of all voters. The operator starts no
     /// member on a removed node, so a group that waits for such a node still fails `groups_heal`.
     fn needs_all_members(&self, checks: &Checks, id: TenantId) -> bool {
         let leads = |((server, _), member): (&(ServerId, GroupId), &Member)| {
@@ -322,7 +322,7 @@ impl World {
 
     /// Returns whether a founder has destroyed its member, and the log of its new member does not record its disk.
     ///
-    /// Only `members` leaves a founder without a record. After a rejoin, that disk may be in another founding than the one that it has
+    /// Only a founding by a majority leaves a founder without a record. After a rejoin, that disk may be in another founding than the one that it has
     /// begun, so it must not claim a founder's vote (`identity.rs` in the core). It has no vote until its log records its disk,
     /// even if that log is repaired. A founder that has a record, or that has kept its member, still has to vote.
     pub(super) fn has_rejoined_unrecorded(&self, checks: &Checks, id: TenantId, server: ServerId) -> bool {

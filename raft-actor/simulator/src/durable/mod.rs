@@ -299,16 +299,3 @@ impl DurableReader {
         read.unwrap_or(Ok(())).map_err(|fault| damage_at(&path, fault))
     }
 }
-
-// Former names, so that programs written against earlier releases still compile.
-#[doc(hidden)]
-pub use self::RecordContent as RecordSubject;
-#[doc(hidden)]
-#[deprecated = "use `DurableEntry`"]
-pub type Record = DurableEntry;
-#[doc(hidden)]
-#[deprecated = "use `RecordLocation`"]
-pub type RecordPlace = RecordLocation;
-#[doc(hidden)]
-#[deprecated = "use `DiskFormatError`"]
-pub type Damage = DiskFormatError;

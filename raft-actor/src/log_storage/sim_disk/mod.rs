@@ -1,4 +1,4 @@
-//! The disk of one machine, simulated in memory, for simulations and tests (feature `sim`).
+//! The disk of one machine, simulated in memory, for simulations and tests.
 //!
 //! It behaves as badly as a working disk may. Written bytes go to the page cache, which survives the end of a process
 //! but not a crash of the machine. Such a crash loses any subset of the 512-byte sectors that were not synced. Of the
@@ -463,39 +463,5 @@ impl DiskState {
     fn free_unlinked_files(&mut self) {
         let names = &self.names;
         self.files.retain(|id, file| file.opened > 0 || names.may_refer_to(*id));
-    }
-}
-
-#[doc(hidden)]
-#[deprecated = "use `DiskFaultCounts`"]
-pub type Happened = DiskFaultCounts;
-
-/// The former name of [`KeepUnsynced`].
-#[doc(hidden)]
-pub use KeepUnsynced as Keep;
-
-#[doc(hidden)]
-#[deprecated(note = "use `CrashOutcome`")]
-pub type Loss = CrashOutcome;
-
-#[doc(hidden)]
-#[deprecated(note = "use `NewlyDurableData`")]
-pub type Synced = NewlyDurableData;
-
-#[doc(hidden)]
-impl SimDisk {
-    #[deprecated(note = "use `with_instant_syncs`")]
-    pub fn in_no_time(self) -> Self {
-        self.with_instant_syncs()
-    }
-
-    #[deprecated(note = "use `was_killed_as_scheduled`")]
-    pub fn has_died_of_order(&self) -> bool {
-        self.was_killed_as_scheduled()
-    }
-
-    #[deprecated(note = "use `cancel_pending_faults`")]
-    pub fn clear_orders(&self) {
-        self.cancel_pending_faults();
     }
 }

@@ -6,8 +6,7 @@ use raft_actor::extension::ErrorCode;
 use super::{Facts, assert_same, backquoted, leading_name, rows, sources};
 
 fn product_files() -> Vec<String> {
-    let packages =
-        ["raft-actor", "raft-actor/entities", "raft-actor/server-core", "raft-transport", "raft-examples/kv"];
+    let packages = ["raft-actor", "raft-actor/entities", "raft-actor/server", "raft-transport", "raft-examples/kv"];
     packages.iter().flat_map(|package| sources(format!("{package}/src"))).collect()
 }
 

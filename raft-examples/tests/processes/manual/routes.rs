@@ -41,7 +41,7 @@ fn documented_role(method: &str, path: &str) -> String {
 
 /// actix-web cannot list its routes. So this returns each text of the server that looks like a path, and a node says which it has.
 fn possible_paths() -> Facts {
-    let code = ["raft-actor/src/web", "raft-actor/server-core/src"].map(|folder| sources(folder).concat()).concat();
+    let code = ["raft-actor/src/web", "raft-actor/server/src"].map(|folder| sources(folder).concat()).concat();
     let is_path =
         |text: &&str| text.starts_with('/') && text.chars().all(|c| c.is_ascii_alphanumeric() || "/-_".contains(c));
     let documented = documented_routes(&TABLES).into_iter().map(|(_, path)| path);

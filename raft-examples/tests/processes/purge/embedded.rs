@@ -7,7 +7,7 @@ use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, HostBuilder, RaftClient, RaftHost};
 use raft_actor_sqlite::{Sqlite, Statement};
 use raft_examples::accounts::Accounts;
-use raft_examples::kv::state_machine::{Command, Kv};
+use raft_kv::state_machine::{Command, Kv};
 use raft_test_clusters::DEADLINE;
 use tempfile::TempDir;
 
