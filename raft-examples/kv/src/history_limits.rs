@@ -21,19 +21,19 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 pub(super) struct HistoryOptions {
     /// How many changes are kept for watches that resume; 32768 in a new cluster. Give all nodes the same --history options
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=100_000_000))]
-    pub(super) history_changes: Option<u64>,
+    history_changes: Option<u64>,
     /// How many MiB of changes are kept for watches that resume; 32 in a new cluster
     #[arg(long, value_name = "MIB", value_parser = value_parser!(u64).range(1..=1 << 20))]
-    pub(super) history_mb: Option<u64>,
+    history_mb: Option<u64>,
     /// After how long a change is forgotten at the latest, so that deleted values leave the history, for example 1h; off in a new
     /// cluster
     #[arg(long, value_name = "TIME")]
-    pub(super) history_age: Option<Age>,
+    history_age: Option<Age>,
 }
 
 /// A maximum age, or none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Age(Option<Duration>);
+struct Age(Option<Duration>);
 
 impl FromStr for Age {
     type Err = String;

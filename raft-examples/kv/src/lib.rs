@@ -4,8 +4,6 @@
 //!   [`state_machine`] is the plain map, for programs that need no more.
 //! - [`http`] converts requests to commands and queries, and their outcomes to responses. Any node accepts any request.
 //! - `history_limits` has the program's own options, and the task that writes them into the state.
-//!
-//! The other modules let a program run `raft-kv` with options that it has built itself.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -14,7 +12,6 @@ use std::process::ExitCode;
 use raft_actor::Placement;
 use raft_actor_server::{NodeSetup, Server};
 
-mod embedding;
 mod history_limits;
 pub mod http;
 mod json_text;
@@ -23,10 +20,7 @@ pub mod store;
 #[cfg(test)]
 mod tests;
 
-pub use embedding::{config, dev, node, options};
 use history_limits::HistoryOptions;
-#[doc(inline)]
-pub use raft_actor_server::{access, browsers, failure};
 use store::Store;
 
 /// The version of the program, and its commit if that is known: `0.1.2 (4f2a9c1e)`.

@@ -83,7 +83,3 @@ fn add_key_routes<S: KvStateMachine>(config: &mut web::ServiceConfig) {
 async fn no_such_route(request: HttpRequest) -> HttpResponse {
     InvalidRequest::NoSuchRoute { path: request.path().to_owned() }.error_response()
 }
-
-/// The former name of [`InvalidRequest`].
-#[doc(hidden)]
-pub use InvalidRequest as Problem;

@@ -2,7 +2,6 @@
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
-use raft_actor_server::access::Role;
 use serde_json::json;
 
 use super::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -52,41 +51,12 @@ pub enum InvalidRequest {
         /// The limit.
         detail: String,
     },
-    /// The body is not a valid request for a leadership transfer.
-    #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
-    #[error("{detail}; expected {{\"to\":2}}, or {{}} for any other voter")]
-    BadTransfer {
-        /// Why the body is not a valid request for a leadership transfer.
-        detail: String,
-    },
-    /// The body is not a valid membership.
-    #[deprecated(since = "0.1.1", note = "`raft_actor::web` answers these requests")]
-    #[error("{detail}; expected {{\"voters\":[1,2,4],\"learners\":[5],\"peers\":{{\"4\":\"127.0.0.1:7104\"}}}}")]
-    BadMembership {
-        /// Why the body is not a valid membership.
-        detail: String,
-    },
-    /// This node does not allow people to stop, pause or cut it off.
-    #[error(
-        "nobody may stop, pause or cut off this node here; start it with --allow-chaos to allow that, for demonstrations \
-         and tests"
-    )]
-    ChaosNotAllowed,
     /// The request comes from a page that this node does not serve.
     #[error(
         "only pages that this node serves may do that; open the page of the node itself. If a proxy shows it under another \
          address, name that in --http-peer"
     )]
     ForeignPage,
-    /// The request names a host that the node does not know as its own, so it may come from a page of another site.
-    #[error(
-        "{host} is not known as a name of this node, and a page of another site could use it. Ask the node by its address, \
-         or start it with --allow-origin http://{host}"
-    )]
-    UnknownHost {
-        /// The value of the header `Host`.
-        host: String,
-    },
     /// The request has a condition that the route cannot evaluate.
     #[error(
         "the header {header} is not supported here, so nothing was done. PUT takes If-None-Match: *, and POST \
@@ -107,42 +77,6 @@ pub enum InvalidRequest {
     TooManyAnswers {
         /// Whether the request was a write that may have been applied.
         maybe_applied: bool,
-    },
-    /// The body does not name a valid action on a node, such as `stop` or `pause`.
-    #[error(
-        "{detail}; expected {{\"act\":\"stop\",\"node\":2}}, with stop, resume, restart, pause, unpause, isolate or heal"
-    )]
-    BadAct {
-        /// Why the body is not a valid action on a node.
-        detail: String,
-    },
-    /// The body is not a log level.
-    #[error("{detail}")]
-    BadLogLevel {
-        /// Why the body is not a log level, and which form is expected.
-        detail: String,
-    },
-    /// The request has no token, and the node asks for one.
-    #[error("this node asks for a token; send it in the header Authorization: Bearer TOKEN")]
-    NoToken,
-    /// The token is not in the node's list.
-    #[error("this node does not know the token; it may have been revoked or replaced, or belong to another cluster")]
-    UnknownToken,
-    /// The request has no token, and the client's certificate is not in the node's list.
-    #[error("the certificate of this client ({names}) is not in the node's list; add it there, or send a token")]
-    UnknownCertificate {
-        /// The names in the certificate.
-        names: String,
-    },
-    /// The client's token or certificate has a lower role than the request needs.
-    #[error("{name} may only {has}; this needs a token that may {needed}")]
-    RoleTooLow {
-        /// The client's name in the access list.
-        name: String,
-        /// The role that the client has.
-        has: Role,
-        /// The role that the request needs.
-        needed: Role,
     },
     /// The connection ended before the whole body had arrived.
     #[error("the body could not be read: {detail}")]
@@ -174,18 +108,6 @@ pub enum InvalidRequest {
         /// The requested path.
         path: String,
     },
-    /// The path exists, but not with this method.
-    #[error("this path takes {allowed}")]
-    WrongMethod {
-        /// The allowed methods.
-        allowed: &'static str,
-    },
-    /// The node cannot found a cluster, usually because one exists.
-    #[error("{detail}")]
-    CannotFound {
-        /// The reason, and what to do.
-        detail: String,
-    },
 }
 
 /// Says what to ask for in place of a path that does not exist.
@@ -203,7 +125,6 @@ fn route_advice(path: &str) -> String {
     }
 }
 
-#[allow(deprecated)]
 impl InvalidRequest {
     /// Returns a short error code for programs. The `Display` text is for people.
     pub fn code(&self) -> &'static str {
@@ -217,29 +138,17 @@ impl InvalidRequest {
             Self::BadValue => (StatusCode::BAD_REQUEST, "bad_value"),
             Self::ValueTooLong => (StatusCode::PAYLOAD_TOO_LARGE, "value_too_long"),
             Self::BadParameter { .. } => (StatusCode::BAD_REQUEST, "bad_parameter"),
-            Self::BadJson { .. } | Self::BadTransaction { .. } | Self::BadTransfer { .. } => {
-                (StatusCode::BAD_REQUEST, "bad_json")
-            }
+            Self::BadJson { .. } | Self::BadTransaction { .. } => (StatusCode::BAD_REQUEST, "bad_json"),
             Self::TransactionTooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
-            Self::BadMembership { .. } => (StatusCode::BAD_REQUEST, "bad_membership"),
-            Self::ChaosNotAllowed => (StatusCode::FORBIDDEN, "chaos_not_allowed"),
-            Self::ForeignPage | Self::UnknownHost { .. } => (StatusCode::FORBIDDEN, "foreign_page"),
+            Self::ForeignPage => (StatusCode::FORBIDDEN, "foreign_page"),
             Self::BadPrecondition { .. } => (StatusCode::BAD_REQUEST, "bad_precondition"),
             Self::KeyExists => (StatusCode::PRECONDITION_FAILED, "key_exists"),
             Self::TooManyBodies | Self::TooManyAnswers { .. } => (StatusCode::SERVICE_UNAVAILABLE, "overloaded"),
-            Self::BadAct { .. } => (StatusCode::BAD_REQUEST, "bad_act"),
-            Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, "bad_log_level"),
-            Self::NoToken => (StatusCode::UNAUTHORIZED, "token_missing"),
-            Self::UnknownToken => (StatusCode::UNAUTHORIZED, "token_unknown"),
-            Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, "certificate_unknown"),
-            Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, "role_missing"),
             Self::BadBody { .. } => (StatusCode::BAD_REQUEST, "bad_body"),
             Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, "body_too_slow"),
             Self::BadSession { .. } => (StatusCode::BAD_REQUEST, "bad_session"),
             Self::NoSuchKey => (StatusCode::NOT_FOUND, "no_such_key"),
             Self::NoSuchRoute { .. } => (StatusCode::NOT_FOUND, "no_such_route"),
-            Self::WrongMethod { .. } => (StatusCode::METHOD_NOT_ALLOWED, "wrong_method"),
-            Self::CannotFound { .. } => (StatusCode::CONFLICT, "cannot_found"),
         }
     }
 }
