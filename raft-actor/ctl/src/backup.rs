@@ -8,8 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use raft_actor::backup::{BackupEndCheck, BackupInfo, BackupWriter};
-use raft_actor_server::data_dir::create_directory;
-use raft_actor_server::output::restrict_stdout;
+use raft_actor_server::internal::{create_directory, restrict_stdout};
 use serde_json::{Value, json};
 
 use super::backup_series::BackupSeries;
@@ -31,24 +30,19 @@ before the first byte arrives.";
 /// Options of `raftctl backup`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct BackupOptions {
+pub(crate) struct BackupOptions {
     /// The new file. It gets this name when it is complete and checked. With -, the backup goes to standard output
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Replace the file if it exists
     #[arg(long)]
-    pub force: bool,
-}
-
-/// The options of `raftctl backup` that [`BackupOptions`] has no fields for.
-#[derive(Debug, Default, Args)]
-pub(super) struct MoreBackupOptions {
+    pub(crate) force: bool,
     /// Take FILE as a directory, and name the backup by cluster and time. When it is complete, remove the oldest, so that
     /// this many remain
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
     /// Need no leader: save what this node has applied, and mark the backup as possibly old. Not with --keep, because
     /// such backups must not push out good ones
-    #[arg(long, visible_alias = "stale", conflicts_with = "keep")]
+    #[arg(long, conflicts_with = "keep")]
     possibly_old: bool,
     /// For entities, after shards have lost their majorities: take the best replica that is left of each shard, and report what may
     /// be lost. It needs no directory and no leaders. Start all hosts that still have their disks first
@@ -70,23 +64,18 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// How long to wait for the status of a node whose backup has broken off.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) fn backup(
-    node: &NodeClient,
-    out: Printer,
-    options: &BackupOptions,
-    more: &MoreBackupOptions,
-) -> Result<(), Failure> {
-    let kind = match more {
-        MoreBackupOptions { salvage: true, .. } if !super::shards::exist(node)? => {
+pub(super) fn backup(node: &NodeClient, out: Printer, options: &BackupOptions) -> Result<(), Failure> {
+    let kind = match options {
+        BackupOptions { salvage: true, .. } if !super::shards::exist(node)? => {
             return Err(Failure::WrongOptions(
                 "--salvage is for entities. For one group, use --possibly-old or raftctl recover",
             ));
         }
-        MoreBackupOptions { salvage: true, .. } => BackupKind::Salvaged,
-        MoreBackupOptions { possibly_old: true, .. } => BackupKind::PossiblyOld,
-        MoreBackupOptions { .. } => BackupKind::Complete,
+        BackupOptions { salvage: true, .. } => BackupKind::Salvaged,
+        BackupOptions { possibly_old: true, .. } => BackupKind::PossiblyOld,
+        BackupOptions { .. } => BackupKind::Complete,
     };
-    let Some(keep) = more.keep else {
+    let Some(keep) = options.keep else {
         if is_stdio_name(&options.file) {
             return stream_to_stdout(node, kind);
         }

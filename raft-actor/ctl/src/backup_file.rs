@@ -30,7 +30,7 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<CheckedB
     } else {
         return check(open_path()?, path, out);
     };
-    raft_actor_server::data_dir::create_directory(scratch).map_err(file_error("create the directory", scratch))?;
+    raft_actor_server::internal::create_directory(scratch).map_err(file_error("create the directory", scratch))?;
     let mut copy = tempfile::tempfile_in(scratch).map_err(file_error("create a file in", scratch))?;
     io::copy(&mut pipe, &mut copy).map_err(file_error("copy the backup to", scratch))?;
     check(copy, name, out)

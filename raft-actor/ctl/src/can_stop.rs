@@ -5,23 +5,15 @@ use serde_json::json;
 
 use super::errors::{Failure, cannot_check};
 use super::node_client::NodeClient;
-use super::old_nodes::can_stop as by_status;
 use super::printer::Printer;
 use super::received::Received;
 
 /// Asks whether node `id` can be stopped. With `--json`, a refusal is printed as an object, too.
 pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), Failure> {
-    let permission = match ask(node, id) {
-        Err(failure) if by_status::is_unknown_question(node, &failure) => by_status::can_stop(node, id)
-            .map(|detail| (Some(detail.to_owned()), json!({ "id": id, "can_stop": true, "detail": detail }))),
-        answer => {
-            answer.and_then(|answer| complete(node, id, answer)).map(|answer| (answer.detail.clone(), answer.json()))
-        }
-    };
-    let (detail, object) =
-        permission.inspect_err(|failure| out.print_refusal(failure, json!({ "id": id, "can_stop": false })))?;
-    let detail = detail.map(|detail| format!(" ({detail})")).unwrap_or_default();
-    out.print(|| format!("node {id} can be stopped: the others keep a majority{detail}"), [object])
+    let answer = ask(node, id).and_then(|answer| complete(node, id, answer));
+    let answer = answer.inspect_err(|failure| out.print_refusal(failure, json!({ "id": id, "can_stop": false })))?;
+    let detail = answer.detail.as_ref().map(|detail| format!(" ({detail})")).unwrap_or_default();
+    out.print(|| format!("node {id} can be stopped: the others keep a majority{detail}"), [answer.json()])
 }
 
 fn ask(node: &NodeClient, id: u64) -> Result<Received<CanStopAnswer>, Failure> {

@@ -38,7 +38,7 @@ impl Credentials {
         let token = match token_file {
             Some(path) => {
                 let place = path.display().to_string();
-                let text = raft_actor_server::input::read_text_file(path);
+                let text = raft_actor_server::internal::read_text_file(path);
                 let text =
                     text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
                 Some(authorization_header(&place, &text)?)

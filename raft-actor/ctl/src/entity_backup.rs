@@ -6,7 +6,7 @@ use std::path::Path;
 
 use raft_actor::backup::BackupWriter;
 use raft_actor_entities::{AdminError, BackupCheck, BackupSummary};
-use raft_actor_server::data_dir::{PENDING_RESTORE_FILE, ProgramRecord};
+use raft_actor_server::internal::{PENDING_RESTORE_FILE, ProgramRecord};
 use serde_json::{Value, json};
 
 use super::errors::{Failure, file_error};
@@ -74,7 +74,7 @@ impl EntityBackup {
 
     /// Copies the backup into an empty data directory. The host that starts there restores it.
     pub(super) fn leave_in(self, data_dir: &Path) -> Result<BackupSummary, Failure> {
-        raft_actor_server::data_dir::create_directory(data_dir)
+        raft_actor_server::internal::create_directory(data_dir)
             .map_err(file_error("create the directory", data_dir))?;
         let harmless = ["lost+found", &format!("{PENDING_RESTORE_FILE}.partial")];
         let entries = data_dir.read_dir().and_then(Iterator::collect::<Result<Vec<_>, _>>);

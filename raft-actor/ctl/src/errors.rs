@@ -8,8 +8,8 @@ use raft_actor::extension::ErrorCode;
 
 /// The reason why a command failed. The text says what to do.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Failure {
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only a build with TLS has some failures"))]
+pub(crate) enum Failure {
     /// The address of the node is not valid.
     #[error(
         "{url:?} is not the address of a node; expected http://HOST:PORT, as in --node http://127.0.0.1:8101, and a path only if the routes have a scope, as in /admin"
@@ -174,6 +174,7 @@ pub enum Failure {
     Unissued(String),
     /// This program was built without TLS.
     #[error("this program was built without TLS; install it with --features tls")]
+    #[cfg(not(feature = "tls"))]
     NoTls,
     /// A backup cannot be written, read or restored. The text says what to do.
     #[error(transparent)]
@@ -252,14 +253,12 @@ pub enum Failure {
     FatalEntryOfShard,
     /// A fatal entry can be dropped only with the evidence of further members.
     #[error("{steps}")]
-    #[non_exhaustive]
     EvidenceMissing {
         /// Which evidence is missing, and the commands that gather it.
         steps: String,
     },
     /// A fatal entry can be dropped only without a proof, or with further options.
     #[error("{steps}")]
-    #[non_exhaustive]
     ProofMissing {
         /// Why, and the next command.
         steps: String,
@@ -277,7 +276,7 @@ pub enum Failure {
 
 impl Failure {
     /// Returns the exit code of the program: 2 for a wrong command line, otherwise 1.
-    pub fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         if matches!(
             self,
             Self::BadNode { .. } | Self::Unencrypted { .. } | Self::KeepWithoutDirectory | Self::WrongOptions(_)
@@ -366,11 +365,24 @@ pub(super) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::E
     move |source| BackupError::Io { action, path, source }.into()
 }
 
+/// Returns a clearer failure, if this one says that a node lacks a route that only `raft-actor-server` has.
+pub(super) fn explain_missing_route(path: &str, failure: &Failure) -> Option<Failure> {
+    let lacks_route =
+        matches!(failure, Failure::NoNode { status: 404, .. }) || failure.code() == Some(ErrorCode::NoSuchRoute);
+    let needs_server = matches!(path.split('?').next()?, "/raft/init" | "/raft/init/for-restore" | "/raft/log-level");
+    let detail = "this node does not have that command, because its program is older or does that by itself. A program without \
+                  raft-actor-server founds its cluster with HostBuilder::found, and sets up its own logging";
+    (lacks_route && needs_server).then(|| refused(ErrorCode::NoSuchRoute, detail))
+}
+
 /// Returns advice that follows the error message of the node.
 fn refusal_advice(error: &str) -> &'static str {
     let Some(code) = ErrorCode::from_name(error) else { return "" };
     match code {
-        ErrorCode::NoSuchRoute => " (this node runs an older build than raftctl)",
+        ErrorCode::NoSuchRoute => {
+            " (this node runs an older build than raftctl. For a node before 0.1.6, use the raftctl of its release, and \
+             upgrade through 0.1.6)"
+        }
         ErrorCode::Timeout => " (--timeout gives it longer)",
         ErrorCode::TokenMissing | ErrorCode::TokenUnknown | ErrorCode::RoleMissing => {
             " (raftctl takes it from --token-file FILE, or from the variable RAFT_TOKEN)"

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 #[cfg(unix)]
-use raft_actor_server::data_dir::{PENDING_RESTORE_FILE, PROGRAM_FILE};
+use raft_actor_server::internal::{PENDING_RESTORE_FILE, PROGRAM_FILE};
 
 use super::errors::Failure;
 

@@ -12,7 +12,7 @@ use super::printer::Printer;
 use super::received::Received;
 use super::reports::{Group, Groups};
 use super::tables::{self, format_cell, format_id_set, format_ids, new_table};
-use super::{builds, members, old_nodes, shard_table, shards};
+use super::{builds, members, shard_table, shards};
 
 /// How many groups wait together for a member that does not answer.
 const GROUPS_AT_ONCE: usize = 16;
@@ -162,8 +162,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         let left_out = result.not_compared.keys().filter(|id| !standbys.contains(&id.get()));
         problems.extend(left_out.map(|id| format!("{prefix}node {id} was not compared")));
         problems.extend(advice(&result, has_several.then_some(group)).map(|advice| format!("{prefix}{advice}")));
-        let agree = old_nodes::all_agree(&result);
-        let result = result.with("group", group.get()).with("agree", agree);
+        let result = result.with("group", group.get());
         // Ignore a closed output, because the exit code has to report a difference in any case.
         let _ = out.print(|| format!("{prefix}{}", describe(&result, &standbys)), [result.json()]);
     }
@@ -198,9 +197,9 @@ fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateChe
 /// Says what to do if members have diverged. `group`: the group that a repair has to name, if the node has several.
 fn advice(result: &StateCheck, group: Option<GroupId>) -> Option<String> {
     let diverged = format_ids(&result.diverged)?;
-    Some(match (&result.advice, group) {
-        (Some(advice), Some(group)) => format!("{advice}. A repair needs --group {group}"),
-        (Some(advice), None) => advice.clone(),
-        (None, _) => old_nodes::divergence_advice(&diverged),
+    let advice = result.advice.clone().unwrap_or_else(|| format!("the state has diverged on node {diverged}"));
+    Some(match group {
+        Some(group) => format!("{advice}. A repair needs --group {group}"),
+        None => advice,
     })
 }

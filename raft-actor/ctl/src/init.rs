@@ -1,7 +1,7 @@
 //! `raftctl init`: founds a cluster of nodes that wait with `--join`.
 
 use raft_actor_server::http::bodies::InitAnswer;
-use raft_actor_server::options::Peer;
+use raft_actor_server::internal::Peer;
 use serde_json::json;
 
 use super::entity_backup::MIRROR_WARNING;

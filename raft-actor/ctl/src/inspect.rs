@@ -18,7 +18,7 @@ use super::{backup_file, entity_backup, tables};
 #[command(
     after_help = "Example:\n  raftctl inspect --data-dir d1\n  raftctl inspect monday.backup\nIt changes nothing, and needs no running cluster."
 )]
-pub struct InspectOptions {
+pub(crate) struct InspectOptions {
     /// The data directory, or a backup to check; - reads a backup from standard input
     #[arg(value_name = "PATH", required_unless_present = "data_dir", conflicts_with = "data_dir")]
     dir: Option<PathBuf>,
@@ -173,7 +173,3 @@ fn format_damage(found: &Inspection) -> String {
         lines.join("\n")
     )
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `InspectOptions`")]
-pub type Inspecting = InspectOptions;

@@ -11,13 +11,13 @@ use super::printer::Printer;
 
 /// Options of `raftctl log-level`.
 #[derive(Debug, Clone, Args)]
-pub struct LogLevelOptions {
+pub(crate) struct LogLevelOptions {
     /// What to log from now on, for example debug, or info,raft_actor=debug, as in RUST_LOG. Without it, the present level
     /// is shown
-    pub level: Option<String>,
+    pub(crate) level: Option<String>,
     /// Go back to the usual level after this time, for example 10m
     #[arg(long = "for", value_name = "TIME", value_parser = raft_actor_server::input::parse_time, requires = "level")]
-    pub time: Option<Duration>,
+    pub(crate) time: Option<Duration>,
 }
 
 /// Shows or changes the log level of a node.
@@ -41,7 +41,3 @@ fn format_level(LogLevelAnswer { level, usual, left_ms, .. }: &LogLevelAnswer) -
         }
     }
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `LogLevelOptions`")]
-pub type LogLevel = LogLevelOptions;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_actor::NodeId;
 use raft_actor::handle::JoiningNode;
 use raft_actor::web::bodies::MembershipRequest;
-use raft_actor_server::options::Peer;
+use raft_actor_server::internal::Peer;
 use raft_transport::tcp::NodeAddress;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -238,7 +238,7 @@ mod tests {
         assert!(!has_other_disk(&status, 5));
         status.voters.clear();
         assert_eq!(joining_nodes(&status), []);
-        assert_eq!(joining_nodes(&changing_status()), [], "an older node says nothing of them");
+        assert_eq!(joining_nodes(&changing_status()), [], "this status names none");
     }
 
     /// A node that waits to join knows no members. The request would create a cluster that only consists of the new

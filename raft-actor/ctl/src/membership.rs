@@ -8,7 +8,7 @@ use raft_actor::extension::ErrorCode;
 use raft_actor::web::bodies::{
     AddressAnswer, AddressRequest, MembershipAnswer, MembershipRequest, TransferAnswer, TransferRequest,
 };
-use raft_actor_server::options::Peer;
+use raft_actor_server::internal::Peer;
 use serde_json::json;
 
 use super::errors::{Failure, incomplete};
@@ -115,8 +115,6 @@ pub(super) fn check_address(node: &NodeClient, peer: &Peer, is_forced: bool) -> 
         Ok(answer) if answer.confirmed => return Ok(()),
         Ok(answer) => answer.detail.clone().unwrap_or_default(),
         Err(failure) if failure.code() == Some(ErrorCode::BadMembership) && !is_forced => return Err(failure),
-        Err(failure) if failure.code() == Some(ErrorCode::NoSuchRoute) => "the leader runs an older release".to_owned(),
-        Err(Failure::NoNode { status: 404, .. }) => "the leader runs an older release".to_owned(),
         // The change itself reports a missing right, or a node that is gone.
         Err(Failure::Refused { detail, .. }) => detail,
         Err(failure) => failure.to_string(),

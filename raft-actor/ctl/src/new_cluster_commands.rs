@@ -1,6 +1,6 @@
 //! The commands that begin a cluster with the data of one node, after a restore or a recovery.
 
-use raft_actor_server::data_dir::ProgramRecord;
+use raft_actor_server::internal::ProgramRecord;
 
 /// The option in each printed command of a copy, which is a backup that was restored under another cluster name. The old cluster
 /// probably still runs, and has done the jobs of the backup.

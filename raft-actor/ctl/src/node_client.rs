@@ -12,8 +12,7 @@ use ureq::Agent;
 use ureq::http::{Method, Request, Response, Uri};
 
 use super::credentials::Credentials;
-use super::errors::{Failure, refused};
-use super::old_nodes;
+use super::errors::{Failure, explain_missing_route, refused};
 use super::received::Received;
 use super::reports::Status;
 
@@ -161,7 +160,7 @@ impl NodeClient {
 
     fn call_api<T: DeserializeOwned>(&self, method: Method, path: &str, body: &str) -> Result<Received<T>, Failure> {
         let answer = self.parse_response(self.send(method, path, body, Some(self.time_left() + ANSWER_MARGIN))?);
-        answer.map_err(|failure| match old_nodes::explain_missing_route(path, &failure) {
+        answer.map_err(|failure| match explain_missing_route(path, &failure) {
             Some(explained) if self.status().is_ok() => explained,
             _ => failure,
         })

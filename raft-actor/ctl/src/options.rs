@@ -3,17 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
-use raft_actor_server::options::Peer;
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use raft_actor_server::internal::{Peer, with_path_parsers};
 
-pub use super::backup::BackupOptions;
-use super::cert::CertOptions;
-use super::inspect::InspectOptions;
-use super::log_level::LogLevelOptions;
-pub use super::record_events::RecordOptions;
-use super::recover::RecoverOptions;
-pub use super::restore::RestoreOptions;
-use super::token::TokenOptions;
+use super::{
+    backup, cert, entities, export, inspect, jobs, log_level, messages, record_events, recover, repair, restore,
+    shards, token,
+};
 
 /// The version of the program, and its commit if that is known: `0.1.2 (4f2a9c1e)`.
 const VERSION: &str = env!("VERSION_AND_COMMIT");
@@ -26,38 +24,63 @@ const VERSION: &str = env!("VERSION_AND_COMMIT");
     about = "Operates a cluster of raft-kv or of any other service of raft-actor, through any node",
     after_help = EXAMPLE
 )]
-pub struct RaftCtl {
+pub(crate) struct RaftCtl {
     /// HTTP address of any node of the cluster
     #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]
-    pub node: String,
+    pub(crate) node: String,
     /// Print one JSON object per line
     #[arg(long, global = true)]
-    pub json: bool,
+    pub(crate) json: bool,
     /// Maximum time for the whole command, for example 500ms, 90s or 10m. Adding a voter may take long, because it
     /// first receives the whole state. For backup and export, it limits the wait for the first byte
     #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
-    pub timeout: Duration,
+    pub(crate) timeout: Duration,
     /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
     #[arg(long, global = true, value_name = "FILE")]
-    pub token_file: Option<PathBuf>,
+    pub(crate) token_file: Option<PathBuf>,
     /// The CA of the nodes, if they serve HTTPS with a certificate that is not a public one. With it, --node means
     /// https://. raftctl cert takes its CA from --dir
     #[arg(long, global = true, value_name = "FILE")]
-    pub ca: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
     /// A certificate to show to nodes that serve HTTPS, in place of a token. Needs --key
     #[arg(long, global = true, value_name = "FILE", requires = "key")]
-    pub cert: Option<PathBuf>,
+    pub(crate) cert: Option<PathBuf>,
     /// Private key for --cert
     #[arg(long, global = true, value_name = "FILE", requires = "cert")]
-    pub key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
+    /// The Raft group to act on, if the node has several
+    #[arg(long, global = true, value_name = "N")]
+    pub(crate) group: Option<u64>,
     /// The command to run.
     #[command(subcommand)]
-    pub command: Command,
+    pub(crate) command: Command,
 }
 
 impl RaftCtl {
+    /// Parses the arguments of the process. If they are not valid, or ask for help, prints that and exits.
+    pub(crate) fn from_process() -> Self {
+        let matches = with_path_parsers(Self::command()).get_matches();
+        let mut options = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        let (name, own) = matches.subcommand().expect("the parser requires a command");
+        let takes_group = match name {
+            "recover" => own.contains_id("without_proof"),
+            "restore" | "entities" | "locate" | "move" | "purge" => false,
+            _ => true,
+        };
+        if options.group.is_some() && !takes_group {
+            let message = format!("{name} acts on a whole data directory or cluster, so it takes no --group");
+            Self::command().error(ErrorKind::ArgumentConflict, message).exit();
+        }
+        if matches.value_source("node") == Some(ValueSource::DefaultValue) {
+            // Without a scheme, certificates choose it.
+            options.node = options.node.trim_start_matches("http://").to_owned();
+        }
+        options
+    }
+
     /// Returns whether the command needs a program that was built with TLS.
-    pub fn needs_tls(&self) -> bool {
+    #[cfg(not(feature = "tls"))]
+    pub(crate) fn needs_tls(&self) -> bool {
         matches!(self.command, Command::Cert(_))
             || self.ca.is_some()
             || self.cert.is_some()
@@ -85,9 +108,9 @@ const LOG_LEVEL_EXAMPLE: &str = "\
 Example:
   raftctl log-level info,raft_actor=debug --for 10m";
 
-/// The subcommands.
-#[derive(Debug, Clone, Subcommand)]
-pub enum Command {
+/// A command of `raftctl`. A variant without a comment takes its help from its options.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
     /// Shows the status of the node given by --node
     Status,
     /// Shows the members of the cluster, and how much of the log each of them has
@@ -101,11 +124,15 @@ pub enum Command {
         /// Add it as a learner, which has no vote. If it is a voter, it loses its vote
         #[arg(long)]
         learner: bool,
+        #[command(flatten)]
+        change: ChangeOptions,
     },
     /// Removes a node, which may be the leader; stop its process afterwards. A host of entities first gives up its shards
     Remove {
         /// Number of the node
         id: u64,
+        #[command(flatten)]
+        change: ChangeOptions,
     },
     /// Makes a node the leader
     Transfer {
@@ -121,38 +148,72 @@ pub enum Command {
         only: Vec<String>,
     },
     /// Saves the events of all nodes to a file, until you press Ctrl-C. The page at / of each node opens it
-    Record(RecordOptions),
+    Record(record_events::RecordOptions),
     /// Creates certificates for TLS between the nodes. It asks no node
-    Cert(CertOptions),
+    Cert(cert::CertOptions),
     /// Saves the state of the cluster to a file, while the cluster serves
-    Backup(BackupOptions),
+    Backup(backup::BackupOptions),
     /// Begins a new cluster with a backup: fills the data directory of its first node, or a new cluster of entities that runs
-    Restore(RestoreOptions),
+    Restore(restore::RestoreOptions),
     /// Shows or changes what the node given by --node logs, without a restart
     #[command(after_help = LOG_LEVEL_EXAMPLE)]
-    LogLevel(LogLevelOptions),
+    LogLevel(log_level::LogLevelOptions),
     /// Makes a token for HTTP, and prints it. The nodes get its SHA-256 only
     #[command(after_help = TOKEN_EXAMPLE)]
-    Token(TokenOptions),
+    Token(token::TokenOptions),
     /// Shows what the data directory of a stopped node holds, and what in it is damaged. Changes nothing
-    Inspect(InspectOptions),
+    Inspect(inspect::InspectOptions),
     /// Lets a node serve alone after a majority of the cluster was lost for good, or after all members have stopped at one entry
-    Recover(RecoverOptions),
+    Recover(recover::RecoverOptions),
+    /// Says whether a node can be stopped now. The exit code is 0 only if the others keep a majority
+    #[command(after_help = "Example, before each restart of a node:\n  until raftctl can-stop 2; do sleep 1; done")]
+    CanStop {
+        /// Number of the node
+        id: u64,
+    },
+    /// Founds a new cluster on the node given by --node, and adds the other nodes that wait with --join. Run it once, by hand:
+    /// never from a script that starts a node
+    #[command(display_order = 0)]
+    Init {
+        /// Entities serve only after raftctl restore, so that no early client can keep the backup out
+        #[arg(long)]
+        for_restore: bool,
+    },
+    /// Shows the Raft groups of the node given by --node, or all shards of its cluster, with their leaders and problems
+    Groups,
+    /// Compares the states of all members at one index, in each group. The exit code is 1 if they differ, or if one could not be
+    /// compared
+    Check,
+    /// Deletes the timer whose handler panics, for good. Give --node the leader, whose status shows that timer
+    DropTimer,
+    Export(export::ExportOptions),
+    Messages(messages::MessagesOptions),
+    Jobs(jobs::JobsOptions),
+    Entities(entities::EntitiesOptions),
+    /// Names the shard of a key, and the hosts that hold it
+    Locate {
+        /// The key of an entity, of any type
+        #[arg(value_name = "KEY")]
+        entity: String,
+    },
+    /// Erases deleted data from the files of all nodes, together with the history of feeds and the responses that are kept for
+    /// retries. The exit code is 1 unless every node has confirmed it
+    Purge,
+    Move(shards::MoveOptions),
+    Repair(repair::RepairOptions),
+}
+
+/// The option of `add` and `remove`.
+#[derive(Debug, Args)]
+pub(crate) struct ChangeOptions {
+    /// Change the members even if the voters that answer are no majority afterwards. The cluster then stands still until enough
+    /// voters are back. With add: only warn of a wrong address, unless a member has it. With entities: remove a host even if too
+    /// few remain
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 /// Parses the timeout of a command. The limits are those that a node accepts for the timeout of a request.
 fn parse_timeout(text: &str) -> Result<Duration, String> {
     raft_actor_server::input::parse_time_within(text, "1ms", "10m")
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `RecordOptions`")]
-pub type Recording = RecordOptions;
-
-#[doc(hidden)]
-#[deprecated(note = "use `BackupOptions`")]
-pub type Backup = BackupOptions;
-
-#[doc(hidden)]
-#[deprecated(note = "use `RestoreOptions`")]
-pub type Restore = RestoreOptions;

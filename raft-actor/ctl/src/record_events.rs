@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use raft_actor_server::http::bodies::ChaosAnswer;
-use raft_actor_server::signals::Signals;
+use raft_actor_server::internal::Signals;
 use serde_json::json;
 
 use super::credentials::Credentials;
@@ -31,19 +31,19 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 
 /// Options of `raftctl record`.
 #[derive(Debug, Clone, Args)]
-pub struct RecordOptions {
+pub(crate) struct RecordOptions {
     /// The new file, with one JSON object per line (docs/reference/EVENTS.md describes them)
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// End when the file has this size, for example 500k, 100M or 2G
     #[arg(long, default_value = "100M", value_name = "SIZE", value_parser = parse_size)]
-    pub max_bytes: u64,
+    pub(crate) max_bytes: u64,
     /// Save about this many events a second of each node, and leave out what is more. By default, all are saved
     #[arg(long, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(2..))]
-    pub per_second: Option<u32>,
+    pub(crate) per_second: Option<u32>,
     /// HTTP address of another node that is to be recorded; can be repeated. Members that serve HTTP at an address that
     /// others reach are found without it
     #[arg(long, value_name = "URL", value_delimiter = ',')]
-    pub also: Vec<String>,
+    pub(crate) also: Vec<String>,
 }
 
 /// Parses a number of bytes with an optional unit.

@@ -8,7 +8,7 @@ use raft_actor::LogIndex;
 use raft_actor::recovery::{
     self, CutRefusal, DroppedEntries, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport, UnprovenEntry,
 };
-use raft_actor_server::data_dir::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
+use raft_actor_server::internal::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
 use serde_json::json;
 
 use super::errors::Failure;
@@ -32,7 +32,7 @@ Example, after all members have stopped at entry 57:
   raftctl recover --data-dir d1 --fatal-entry --evidence evidence-2 evidence-3 --yes
 
 If they abort or hang there, add --without-proof 57 to the first and the last of these commands.")]
-pub struct RecoverOptions {
+pub(crate) struct RecoverOptions {
     /// The data directory of the node, which must not run
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -299,7 +299,7 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_ent
     let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
     let data_dir = &path.to_string_lossy();
-    let program = &raft_actor_server::input::read_text_file(&path.join(PROGRAM_FILE)).unwrap_or_default();
+    let program = &raft_actor_server::internal::read_text_file(&path.join(PROGRAM_FILE)).unwrap_or_default();
     let beginning = NewClusterPlan {
         program,
         cluster,
@@ -409,7 +409,3 @@ fn offer_without_proof(refusal: Failure, options: &RecoverOptions) -> Failure {
     }
     Failure::ProofMissing { steps: steps.trim_end().to_owned() }
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `RecoverOptions`")]
-pub type Recovering = RecoverOptions;

@@ -2,7 +2,7 @@
 //!
 //! A node writes these from public types of the library, such as [`raft_actor::Status`]. Those cannot hold what other releases
 //! send: a role, state or problem that this build does not know, or a field that is missing. So here such a code is a text, and a
-//! field has a default unless all releases send it. All other answers have the types of [`raft_actor::web::bodies`] and
+//! field has a default unless every supported node sends it. All other answers have the types of [`raft_actor::web::bodies`] and
 //! [`raft_actor_server::http::bodies`].
 
 use std::collections::{BTreeMap, BTreeSet};

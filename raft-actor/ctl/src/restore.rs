@@ -9,8 +9,8 @@ use raft_actor::LogIndex;
 use raft_actor::backup::{self, BackupError, BackupFile, BackupInfo, NewCluster, RestoreReport};
 use raft_actor::extension::ErrorCode;
 use raft_actor_entities::BackupSummary;
-use raft_actor_server::data_dir::ProgramRecord;
 use raft_actor_server::http::bodies::RestoreAnswer;
+use raft_actor_server::internal::ProgramRecord;
 use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
@@ -38,45 +38,31 @@ const INDEXES_USED_AGAIN: &str = "\
 The indexes of later writes are used again, so the cluster cannot refuse a watch that resumes from one of them.
 Let every client that watches list the keys again.";
 
-/// Makes `--data-dir` optional. Without it, the backup goes into the cluster of `--node`.
-pub(super) fn with_optional_directory(command: clap::Command) -> clap::Command {
-    command.mut_args(|option| match option.get_id().as_str() {
-        "file" => option,
-        "data_dir" => option.required(false),
-        _ => option.requires("data_dir"),
-    })
-}
-
 /// Options of `raftctl restore`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct RestoreOptions {
+pub(crate) struct RestoreOptions {
     /// The file that raftctl backup has made; - reads it from standard input
-    pub file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Directory for the data of the new cluster's first node; empty or absent. Only a backup of entities can do without
     #[arg(long, value_name = "DIR")]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: Option<PathBuf>,
     /// Number of this node
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub id: u64,
+    #[arg(long, requires = "data_dir", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) id: u64,
     /// Name of the new cluster. By default, it keeps its name. Under another name it is a copy, and the printed commands pause its jobs
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
+    #[arg(long, requires = "data_dir", value_name = "NAME")]
+    pub(crate) cluster: Option<String>,
     /// Address where the node will listen for other nodes (--listen). By default, the one that it had when the backup was
     /// made
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
-    pub address: Option<String>,
-}
-
-/// The options of `raftctl restore` that choose the indexes of the new cluster.
-#[derive(Debug, Default, Args)]
-pub(super) struct StartIndexOptions {
+    #[arg(long, requires = "data_dir", value_name = "HOST:PORT", value_parser = parse_address)]
+    pub(crate) address: Option<String>,
     /// Continue with the index after the backup's last entry. Those of later writes are then used again. By default, the
     /// clock chooses an index above all earlier ones
-    #[arg(long, conflicts_with = "above")]
+    #[arg(long, requires = "data_dir", conflicts_with = "above")]
     keep_indexes: bool,
     /// Continue above this index at least, also if the clock is wrong
-    #[arg(long, value_name = "INDEX")]
+    #[arg(long, requires = "data_dir", value_name = "INDEX")]
     above: Option<u64>,
 }
 
@@ -91,18 +77,17 @@ enum Restored {
     Entities(BackupSummary),
 }
 
-pub(super) fn restore(out: Printer, options: &RestoreOptions, indexes: &StartIndexOptions) -> Result<(), Failure> {
-    let data_dir = &options.data_dir;
+pub(super) fn restore(out: Printer, options: &RestoreOptions, data_dir: &Path) -> Result<(), Failure> {
     let (restored, note) = run_preserving_owner(data_dir, || match backup_file::open(&options.file, data_dir, out)? {
-        CheckedBackup::Group(backup) => Ok(Restored::Group(Box::new(restore_group(*backup, options, indexes)?))),
-        CheckedBackup::Entities(_) if indexes.keep_indexes || indexes.above.is_some() => Err(Failure::WrongOptions(
+        CheckedBackup::Group(backup) => Ok(Restored::Group(Box::new(restore_group(*backup, options, data_dir)?))),
+        CheckedBackup::Entities(_) if options.keep_indexes || options.above.is_some() => Err(Failure::WrongOptions(
             "the clock chooses the indexes of restored entities; leave out --keep-indexes and --above",
         )),
         CheckedBackup::Entities(backup) => backup.leave_in(data_dir).map(Restored::Entities),
     })?;
     match restored {
-        Restored::Group(group) => report(out, options, indexes, *group, note),
-        Restored::Entities(summary) => print_next_steps(out, options, &summary, &note),
+        Restored::Group(group) => report(out, options, data_dir, *group, note),
+        Restored::Entities(summary) => print_next_steps(out, options, data_dir, &summary, &note),
     }
 }
 
@@ -113,10 +98,10 @@ fn program_of(info: &BackupInfo) -> ProgramRecord {
 fn restore_group(
     backup: BackupFile,
     options: &RestoreOptions,
-    indexes: &StartIndexOptions,
+    data_dir: &Path,
 ) -> Result<(BackupInfo, RestoreReport), Failure> {
     let mut cluster = NewCluster::of(options.id);
-    if let Some(above) = indexes.above {
+    if let Some(above) = options.above {
         cluster = cluster.above(LogIndex::new(above));
     }
     if let Some(name) = &options.cluster {
@@ -125,34 +110,34 @@ fn restore_group(
     if let Some(address) = &options.address {
         cluster = cluster.address(address);
     }
-    let cluster = if indexes.keep_indexes { cluster.keep_indexes() } else { cluster.at(SystemTime::now()) };
+    let cluster = if options.keep_indexes { cluster.keep_indexes() } else { cluster.at(SystemTime::now()) };
     let info = backup.info().clone();
-    let restored = match backup::restore(&[backup], &options.data_dir, &cluster) {
+    let restored = match backup::restore(&[backup], data_dir, &cluster) {
         Err(BackupError::NoAddress { node }) if !info.configuration.addresses.is_empty() => {
             let members = tables::format_id_set(info.configuration.addresses.keys());
             return Err(Failure::NotInBackup { id: node.get(), members });
         }
         restored => restored?,
     };
-    program_of(&info).write(&options.data_dir).map_err(file_error("name the program in", &options.data_dir))?;
+    program_of(&info).write(data_dir).map_err(file_error("name the program in", data_dir))?;
     Ok((info, restored))
 }
 
 fn report(
     out: Printer,
     options: &RestoreOptions,
-    indexes: &StartIndexOptions,
+    data_dir: &Path,
     (info, restored): (BackupInfo, RestoreReport),
     note: String,
 ) -> Result<(), Failure> {
     let note = if info.may_be_old { format!("{}\n{note}", super::backup::MAY_BE_OLD) } else { note };
-    let note = if indexes.keep_indexes { format!("{INDEXES_USED_AGAIN}\n{note}") } else { note };
+    let note = if options.keep_indexes { format!("{INDEXES_USED_AGAIN}\n{note}") } else { note };
     let others: Vec<(u64, &str)> = missing_members(&info, &restored);
-    let object = json!({ "data_dir": options.data_dir, "cluster": restored.cluster, "node_id": restored.node,
+    let object = json!({ "data_dir": data_dir, "cluster": restored.cluster, "node_id": restored.node,
         "address": restored.address, "index": info.position.index, "continues_above": restored.continues_above,
         "may_be_old": info.may_be_old,
         "others": others.iter().map(|(id, address)| json!({ "id": id, "address": address })).collect::<Vec<_>>() });
-    out.print(|| next_steps(options, &info, &restored, &others, &note), [object])
+    out.print(|| next_steps(data_dir, &info, &restored, &others, &note), [object])
 }
 
 /// Returns the members of the old cluster that the new one does not have yet.
@@ -163,7 +148,7 @@ fn missing_members<'a>(info: &'a BackupInfo, restored: &RestoreReport) -> Vec<(u
 
 /// Returns what was done, and the commands that come next.
 fn next_steps(
-    options: &RestoreOptions,
+    data_dir: &Path,
     info: &BackupInfo,
     restored: &RestoreReport,
     others: &[(u64, &str)],
@@ -171,7 +156,7 @@ fn next_steps(
 ) -> String {
     let RestoreReport { cluster, node, address, continues_above, .. } = restored;
     let index = info.position.index;
-    let data_dir = &options.data_dir.to_string_lossy();
+    let data_dir = &data_dir.to_string_lossy();
     let program = info.program.as_deref().unwrap_or_default();
     let is_copy = *cluster != info.cluster;
     let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others, is_copy };
@@ -201,14 +186,15 @@ fn warn_of_old_address(info: &BackupInfo, address: &str) -> String {
 fn print_next_steps(
     out: Printer,
     options: &RestoreOptions,
+    data_dir: &Path,
     summary: &BackupSummary,
     note: &str,
 ) -> Result<(), Failure> {
-    let (contents, mut object) = describe(&options.data_dir, summary);
+    let (contents, mut object) = describe(data_dir, summary);
     object["file"] = json!(options.file);
-    object["data_dir"] = json!(options.data_dir);
+    object["data_dir"] = json!(data_dir);
     let id = options.id;
-    let data_dir = shell_quote(&options.data_dir.to_string_lossy());
+    let data_dir = shell_quote(&data_dir.to_string_lossy());
     let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
     let address = options.address.as_deref().unwrap_or("HOST:PORT");
     let http = guess_http_address(address);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor::extension::ErrorCode;
 use raft_actor::web::bodies::{GroupRow, MembershipRequest};
 use raft_actor_server::http::bodies::{MoveAnswer, MoveRequest};
-use raft_actor_server::options::Peer;
+use raft_actor_server::internal::Peer;
 use serde_json::json;
 
 use super::errors::{Failure, refused};

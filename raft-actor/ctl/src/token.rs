@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_actor_server::access::{AccessList, Role};
+use raft_actor_server::Role;
+use raft_actor_server::internal::AccessList;
 use serde_json::json;
 
 use super::errors::Failure;
@@ -13,21 +14,21 @@ use super::printer::Printer;
 
 /// Options of `raftctl token`.
 #[derive(Debug, Clone, Args)]
-pub struct TokenOptions {
+pub(crate) struct TokenOptions {
     /// What the holder may do: read, write or administer. Each includes the ones before it. Roles count on
     /// HTTP only: on the Raft port, every certificate of the CA may read and write
-    pub role: Role,
+    pub(crate) role: Role,
     /// Name of the holder, for the log of the nodes
-    pub name: String,
+    pub(crate) name: String,
     /// Add the token to this file, which the nodes get as --tokens. If there is none, it is created
     #[arg(long, value_name = "FILE")]
-    pub tokens: PathBuf,
+    pub(crate) tokens: PathBuf,
 }
 
 /// Makes a token, adds its hash to the file, and prints the token.
 pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure> {
     let token = add_new_token(options)?;
-    raft_actor_server::output::restrict_stdout();
+    raft_actor_server::internal::restrict_stdout();
     let TokenOptions { role, name, tokens } = options;
     let object = json!({ "token": token, "role": role.to_string(), "name": name, "file": tokens });
     out.print(|| token.clone(), [object])
@@ -70,10 +71,6 @@ fn append_line(path: &Path, line: &str) -> io::Result<()> {
     file.write_all(line.as_bytes())?;
     file.sync_all()
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `TokenOptions`")]
-pub type Token = TokenOptions;
 
 #[cfg(test)]
 mod tests {

@@ -8,7 +8,7 @@ use raft_actor::HostBuilder;
 use crate::access::Role;
 use crate::data_dir::ProgramRecord;
 use crate::http::retry_headers::RetryHeaders;
-use crate::options::BuildOptions;
+use crate::options::{BuildOptions, HostContext, default_threads};
 use crate::program::Program;
 use crate::service::{Launch, NodePlace, Service, StartedNode, TaskFuture};
 
@@ -25,8 +25,8 @@ pub(crate) struct Application {
     pub(crate) routes: Vec<Box<Routes>>,
     /// Whether the functions of `routes` may run once for each of several threads.
     pub(crate) is_http_multi_threaded: bool,
-    /// The names of the application's own options.
-    pub(crate) own_options: Vec<String>,
+    /// The plain names of the node's options that have the prefix `raft-`, because the application uses those names.
+    pub(crate) renamed_options: Vec<String>,
     pub(crate) roles: Option<Arc<Roles>>,
     pub(crate) retry_headers: RetryHeaders,
     /// Whether the node checks `Origin` and `Host` on the application's routes. It always does on those for operators.
@@ -52,6 +52,16 @@ impl Application {
             self.routes.clear();
         }
         self
+    }
+
+    /// Returns what the options of a node need to know, in a process with this many nodes.
+    pub(crate) fn host_context(&self, nodes: u16) -> HostContext {
+        HostContext {
+            default_threads: default_threads(nodes),
+            has_entities: self.service.has_entities(),
+            runs_one_build: self.runs_one_build,
+            is_http_multi_threaded: self.is_http_multi_threaded,
+        }
     }
 
     /// Returns the path before the routes for operators, which may be empty.

@@ -16,20 +16,20 @@ const ACTIONS: &str = "raft/chaos";
 
 /// Which other pages may read a node.
 #[derive(Debug, Clone, Default, Args)]
-pub struct CorsOptions {
+pub(crate) struct CorsOptions {
     /// Let pages from this origin, such as https://HOST, read the status, the metrics and the events, and use the
     /// application's routes; with commas for several. The pages of the cluster's own nodes always may
     #[arg(long = "allow-origin", value_name = "URL", value_delimiter = ',', value_parser = parse_origin)]
-    pub allowed_origins: Vec<String>,
+    pub(crate) allowed_origins: Vec<String>,
 }
 
 /// Where a node serves HTTP, in the form `ID=URL`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpPeer {
+pub(crate) struct HttpPeer {
     /// The number of the node.
-    pub id: u64,
+    pub(crate) id: u64,
     /// Its address, for example `http://127.0.0.1:8102`.
-    pub url: String,
+    pub(crate) url: String,
 }
 
 impl FromStr for HttpPeer {
@@ -98,10 +98,6 @@ fn reachable_url(announced: &str, raft_address: &str) -> Option<String> {
     }
     validate_url(announced).ok()
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `CorsOptions`")]
-pub type Readers = CorsOptions;
 
 #[cfg(test)]
 mod tests {

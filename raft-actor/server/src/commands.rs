@@ -12,6 +12,7 @@ use crate::application::Application;
 use crate::config::ValidatedConfig;
 use crate::failure::Failure;
 use crate::options::Command;
+use crate::options::name_clashes::note_of_prefixes;
 use crate::output::{LineSender, log_to_stderr};
 use crate::{dev, node};
 
@@ -41,17 +42,19 @@ pub(crate) fn block_on(program: LocalBoxFuture<'_, ExitCode>) -> ExitCode {
 /// Runs or checks the command, and prints its failure.
 pub(crate) fn run_program(
     config: ValidatedConfig,
-    application: Application,
+    mut application: Application,
     log_target: &str,
 ) -> BoxFuture<'_, ExitCode> {
     Box::pin(async move {
         let name = application.program.name;
+        application.renamed_options.clone_from(&config.renamed);
+        let note = note_of_prefixes(&config.renamed).map(|note| format!("\n{note}")).unwrap_or_default();
         if config.is_check() {
             let _warnings = log_to_stderr("warn");
             // Ignore a failure to write: the reader has exited, as with `| head -1`.
             let (_, code) = match check(&config, &application) {
                 Ok(()) => (writeln!(stdout(), "{}", config.overview()), ExitCode::SUCCESS),
-                Err(failure) => (writeln!(stderr(), "{name}: {failure}"), ExitCode::from(failure.exit_code())),
+                Err(failure) => (writeln!(stderr(), "{name}: {failure}{note}"), ExitCode::from(failure.exit_code())),
             };
             return code;
         }
@@ -69,7 +72,7 @@ pub(crate) fn run_program(
                     Some(advice) => failure.last_message_of_dev(&advice),
                     None => failure.last_message_of_node(&data_dir),
                 };
-                log.lines().push_line(format_args!("{name}: {message}"));
+                log.lines().push_line(format_args!("{name}: {message}{note}"));
                 ExitCode::from(failure.exit_code())
             }
         }
@@ -87,7 +90,7 @@ pub(crate) fn default_filter(is_dev: bool, log_target: &str) -> String {
 /// Runs the command until the process is asked to stop.
 pub(crate) fn run(
     config: ValidatedConfig,
-    application: Application,
+    mut application: Application,
     log: Option<LineSender>,
 ) -> BoxFuture<'static, Result<(), Failure>> {
     Box::pin(async move {
@@ -95,18 +98,22 @@ pub(crate) fn run(
         if let Some(filter) = log.as_ref().and_then(LineSender::filter) {
             filter.cover_log_crate();
         }
-        let more = config.more_options(&application)?;
-        let application = Arc::new(application.restricted_by(more.builds));
+        if let Some(note) = note_of_prefixes(&config.renamed) {
+            tracing::info!("{note}");
+        }
+        application.renamed_options = config.renamed;
         match config.command {
-            Command::Node(options) => node::run(application, options, more, log).await,
-            Command::Dev(options) => dev::run(application, options, more, log).await,
+            Command::Node(options) => {
+                node::run(Arc::new(application.restricted_by(options.builds)), options, log).await
+            }
+            Command::Dev(options) => dev::run(Arc::new(application), options, log).await,
         }
     })
 }
 
 pub(crate) fn check(config: &ValidatedConfig, application: &Application) -> Result<(), Failure> {
     match &config.command {
-        Command::Dev(options) => dev::check(application, options, &config.more_options(application)?),
-        Command::Node(options) => node::check(application, options, &config.more_options(application)?),
+        Command::Dev(options) => dev::check(application, options),
+        Command::Node(options) => node::check(application, options),
     }
 }

@@ -322,18 +322,17 @@ impl Shared {
                 let _ = writeln!(io::stdout(), "{}", config.overview());
                 log.exit();
             }
-            let mut more = config.more_options(&application).map_err(Failure::from)?;
-            let ports = PortOptions::take(&config, &mut more, options.wrong_variable(application.program.name));
             let out = Output::stdout();
             let Command::Node(mut options) = config.command else { unreachable!("`read` names this command") };
+            let ports = PortOptions::take(&application, &mut options, config.settings);
             for peer in &mut options.http_peers {
                 if peer.url.parse::<Uri>().is_ok_and(|url| url.path() == "/") {
                     peer.url = format!("{}{}", peer.url.trim_end_matches('/'), application.scope());
                 }
             }
             let data_dir = options.data_dir.clone();
-            let application = Arc::new(application.restricted_by(more.builds));
-            let started = node::start(application, options, more, Some(log.0.clone()), &out).await;
+            let application = Arc::new(application.restricted_by(options.builds));
+            let started = node::start(application, options, Some(log.0.clone()), &out).await;
             let Some(mut serving) = started.map_err(|failure| EmbeddedError::at(&data_dir, &failure))? else {
                 log.exit()
             };
@@ -372,9 +371,6 @@ impl Shared {
         start: &mut dyn FnMut(ServerSetup) -> io::Result<actix_server::Server>,
     ) -> BoxFuture<'_, Result<(), EmbeddedError>> {
         let (port, serving) = self.end_wait();
-        if let Some(message) = self.ports.wrong_variable() {
-            return self.refuse_options(serving, message.to_owned());
-        }
         let idle = self.ports.idle_connections();
         let setups = self.ports.setups(port, &idle);
         let servers = setups.and_then(|setups| Ok(setups.into_iter().map(start).collect::<io::Result<_>>()?));

@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
-use crate::config::{HttpOptions, MoreOptions, Origin, ValidatedConfig};
+use crate::application::Application;
+use crate::config::{Origin, Setting};
 use crate::failure::Failure;
 use crate::http::paths::PublicPort;
 use crate::http_server::{IdleConnections, ServerSetup};
-use crate::options::{APP, HTTP_IDLE_TIMEOUT};
+use crate::options::{HttpOptions, Node};
 use crate::serve::{HttpPort, is_open, listen};
 
 /// Maximum number of connections that wait to be accepted. `HttpServer::backlog` does not apply to a port that is open already.
@@ -16,37 +17,30 @@ pub(crate) const BACKLOG: i32 = 2048;
 pub(crate) struct PortOptions {
     http: HttpOptions,
     app: Option<SocketAddr>,
-    /// The error of a variable that only [`setups`](Self::setups) needs.
-    wrong_variable: Option<String>,
-    /// The options that the command line or the file has set.
-    chosen: Vec<String>,
+    /// The options that are not at their defaults.
+    given: Vec<Setting>,
 }
 
 impl PortOptions {
-    /// Takes `--app` out of `more`, so that the start of the node does not open it.
-    pub(crate) fn take(config: &ValidatedConfig, more: &mut MoreOptions, wrong_variable: Option<String>) -> Self {
-        let is_chosen = |origin: &Origin| matches!(origin, Origin::CommandLine | Origin::File { .. });
-        let chosen = config.settings.iter().filter(|setting| is_chosen(&setting.origin));
-        let chosen = chosen.map(|setting| setting.name.clone()).collect();
-        Self { http: more.http, app: more.app.take(), wrong_variable, chosen }
+    /// Takes `--app` out of `node`, so that the start of the node does not open it.
+    pub(crate) fn take(application: &Application, node: &mut Node, mut settings: Vec<Setting>) -> Self {
+        settings.retain(|setting| setting.origin != Origin::Default);
+        Self { http: node.host.http(application.host_context(1)), app: node.app.take(), given: settings }
     }
 
-    /// Fails if an option cannot have its effect with an `HttpServer` of the application. Variables may be meant for that server.
+    /// Fails if an option cannot have its effect with an `HttpServer` of the application.
     pub(crate) fn check_for_foreign_server(&self) -> Result<(), String> {
         const ADVICE: &str =
             "because this program runs an HttpServer of its own; let it call EmbeddedNode::serve in place of run";
-        if self.chosen.iter().any(|name| name == HTTP_IDLE_TIMEOUT) {
-            tracing::warn!("--{HTTP_IDLE_TIMEOUT} has no effect, {ADVICE}");
+        let origin_of =
+            |name: &str| self.given.iter().find(|setting| setting.name == name).map(|setting| &setting.origin);
+        if let Some(origin) = origin_of("http-idle-timeout") {
+            tracing::warn!("--http-idle-timeout has no effect, {ADVICE} (given by: {origin})");
         }
-        if self.chosen.iter().any(|name| name == APP) {
-            Err(format!("--{APP} cannot be served, {ADVICE}"))
-        } else {
-            Ok(())
+        match origin_of("app") {
+            Some(origin) => Err(format!("--app cannot be served, {ADVICE} (given by: {origin})")),
+            None => Ok(()),
         }
-    }
-
-    pub(crate) fn wrong_variable(&self) -> Option<&str> {
-        self.wrong_variable.as_deref()
     }
 
     pub(crate) fn idle_connections(&self) -> IdleConnections {

@@ -8,9 +8,9 @@ use raft_actor::extension::Remedy;
 use raft_actor::log_storage::LogError;
 use raft_actor::{StartError, StopReason};
 
-use super::access::AccessError;
 use super::advice::{options_for, owner_advice};
 use super::options::OptionsError;
+pub use crate::access::{AccessError, AccessListError};
 
 /// Any error of the application.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

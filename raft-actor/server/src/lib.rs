@@ -1,4 +1,3 @@
-// The package `raft-actor-server` shows the same page, because `cargo doc` keeps only one library of a name.
 #![doc = include_str!("front_page.md")]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -9,12 +8,15 @@
 // and `node` start nodes in a `node_slot` each, and `serve` runs their HTTP servers and `tasks` until a signal comes. All that
 // differs between `one_group` and `entities` is behind the trait in `service`. An `embedded` node is the command `node`
 // with the application's `App`.
+mod access;
 mod advice;
 mod application;
+mod browsers;
 #[cfg_attr(not(feature = "tls"), path = "certificates_absent.rs")]
 mod certificates;
 mod commands;
 mod connection_limit;
+mod data_dir;
 mod dev;
 mod embedded;
 mod embedded_ports;
@@ -33,40 +35,35 @@ mod node_options;
 mod node_slot;
 mod one_group;
 mod open_ports;
+mod options;
 mod program;
 mod raft_transport_setup;
 mod relay;
-mod released_paths;
 mod serve;
 mod server;
 mod service;
+mod signals;
 mod snapshot_policy;
 mod status_output;
 mod tasks;
 #[cfg(feature = "tower")]
 mod tower;
 
-pub mod access;
-pub mod browsers;
 pub mod config;
-pub mod data_dir;
 pub mod failure;
 pub mod http;
 pub mod input;
-pub mod options;
+#[doc(hidden)]
+pub mod internal;
 pub mod output;
-pub mod signals;
 
 #[cfg(test)]
 use raft_test_support::fuzz;
 
-#[doc(inline)]
 pub use access::Role;
 pub use embedded::{EmbeddedError, EmbeddedNode};
 #[doc(inline)]
 pub use failure::BoxError;
 pub use node_context::{AccessDenied, NodeSetup, RunningNode};
 pub use node_options::{NodeOptions, PrefixedNodeOptions};
-#[doc(hidden)]
-pub use released_paths::{private_files, program_record};
 pub use server::Server;

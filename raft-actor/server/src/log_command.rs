@@ -1,6 +1,6 @@
 //! The command `log`, which prints the commands of a data directory.
 //!
-//! It is no variant of [`Command`](crate::options::Command), because programs match that enum without a wildcard.
+//! It starts no node, so it takes no options from variables or a file, and has a parser of its own.
 
 use std::ffi::OsString;
 use std::fmt::Display;

@@ -10,7 +10,6 @@ use super::access::ReloadableAccessList;
 use super::application::Application;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;
-use super::config::MoreOptions;
 use super::failure::Failure;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
@@ -22,39 +21,32 @@ use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
-/// Checks the options, loads the files that they name, and warns of the ports that they leave open.
+/// Loads the files that the options name, and warns of the ports that they leave open.
 fn load_files(
     application: &Application,
     options: &Node,
-    more: &MoreOptions,
 ) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
-    options.check()?;
     application.record().check_owns(&options.data_dir)?;
-    let url = http_url(application, options, more).parse::<Uri>().unwrap_or_default();
+    let url = http_url(application, options).parse::<Uri>().unwrap_or_default();
     let files = (options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?);
-    for warning in open_ports::of_node(options, more.app.zip(application.program.port)) {
+    for warning in open_ports::of_node(options, options.app.zip(application.program.port)) {
         tracing::warn!("{warning}");
     }
     Ok(files)
 }
 
 /// Checks what [`run`] does before the node reads its log.
-pub(super) fn check(application: &Application, options: &Node, more: &MoreOptions) -> Result<(), Failure> {
-    let (_, certificates) = load_files(application, options, more)?;
+pub(super) fn check(application: &Application, options: &Node) -> Result<(), Failure> {
+    let (_, certificates) = load_files(application, options)?;
     certificates.warn_if_expired();
-    let others = [(options.http, "--http")].into_iter().chain(more.app.map(|app| (app, "--app")));
-    check_start(options.id, host_builder(application, options, more), (options.listen, "--listen"), others)
+    let others = [(options.http, "--http")].into_iter().chain(options.app.map(|app| (app, "--app")));
+    check_start(options.id, host_builder(application, options), (options.listen, "--listen"), others)
 }
 
 /// Runs one node until the process is asked to stop.
-pub(super) async fn run(
-    application: Arc<Application>,
-    options: Node,
-    more: MoreOptions,
-    log: Option<LineSender>,
-) -> Result<(), Failure> {
+pub(super) async fn run(application: Arc<Application>, options: Node, log: Option<LineSender>) -> Result<(), Failure> {
     let out = Output::stdout();
-    let Some(serving) = start(application, options, more, log, &out).await? else { return Ok(()) };
+    let Some(serving) = start(application, options, log, &out).await? else { return Ok(()) };
     serving.run().await
 }
 
@@ -62,17 +54,16 @@ pub(super) async fn run(
 pub(super) async fn start(
     application: Arc<Application>,
     options: Node,
-    more: MoreOptions,
     log: Option<LineSender>,
     out: &Output,
 ) -> Result<Option<Serving>, Failure> {
     let mut signals = prepare_process()?;
-    let (guard, certificates) = load_files(&application, &options, &more)?;
+    let (guard, certificates) = load_files(&application, &options)?;
     let report = StatusPrinter::new(out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
     // No task would accept the connections of a node that only hands over.
-    let app = if application.only_hands_over { None } else { more.app };
+    let app = if application.only_hands_over { None } else { options.app };
     let port = app.map(|app| listen(app, "--app").map(ApplicationPort::new)).transpose()?;
     let app = app.map(|app| format!("; the application on {app}")).unwrap_or_default();
     let replace_after = options.joining.replace_after;
@@ -89,10 +80,10 @@ pub(super) async fn start(
     let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
     let scheme = http_scheme(&options);
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
-    let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options, &more)]));
+    let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options)]));
     let bind = move || transport(&of_transport.0, &of_transport.1);
-    let http_options = more.http;
-    let build = move || host_builder(&of_host.0, &of_host.1, &more);
+    let http_options = options.host.http(application.host_context(1));
+    let build = move || host_builder(&of_host.0, &of_host.1);
     let slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
     let running = slot.watch_node();
     let discover = move || running.borrow().as_ref().map(|node| announced_urls(&node.admin)).unwrap_or_default();
@@ -125,8 +116,8 @@ fn http_scheme(options: &Node) -> &'static str {
 }
 
 /// Returns the URL of this node that it tells the others.
-fn http_url(application: &Application, options: &Node, more: &MoreOptions) -> String {
-    let address = more.http_as_typed.clone().unwrap_or_else(|| options.http.to_string());
+fn http_url(application: &Application, options: &Node) -> String {
+    let address = options.http_as_typed.clone().unwrap_or_else(|| options.http.to_string());
     let own = options.http_peers.iter().find(|peer| peer.id == options.id);
     own.map_or_else(
         || format!("{}://{address}{}", http_scheme(options), application.scope()),
@@ -135,21 +126,20 @@ fn http_url(application: &Application, options: &Node, more: &MoreOptions) -> St
 }
 
 /// Returns the settings of the node, except for its transport.
-fn host_builder(application: &Application, options: &Node, more: &MoreOptions) -> HostBuilder {
+fn host_builder(application: &Application, options: &Node) -> HostBuilder {
     let host = options.timing.apply_to(RaftHost::builder());
     let host = host
         .node(options.id)
         .cluster(&options.cluster)
-        .http_url(http_url(application, options, more))
+        .http_url(http_url(application, options))
         .data_dir(&options.data_dir)
         .snapshot_every(options.snapshot_every)
         .election_priority(options.election_priority)
         .add_nodes(options.joining.auto)
         .replace_after(options.joining.replace_after)
         .peers(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
-    let host = options.labels.iter().fold(more.apply_to(host, application.service.has_entities()), |host, label| {
-        host.label(&label.name, &label.value)
-    });
+    let host = options.builds.apply_to(options.host.apply_to(host, application.host_context(1)));
+    let host = options.labels.iter().fold(host, |host, label| host.label(&label.name, &label.value));
     application.configure(if options.joining.join.is_some() { host.join() } else { host })
 }
 

@@ -1,7 +1,7 @@
 //! The options of the command `node`, as a part of an application's own command line.
 
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
@@ -9,9 +9,8 @@ use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches, Id, P
 
 use crate::application::Application;
 use crate::config::{ConfigError, ValidatedConfig, variable_name};
-use crate::options::{
-    APP, HOST_THREADS, HTTP_IDLE_TIMEOUT, Node, command_line, parse_idle_timeout, parse_listen_address,
-};
+use crate::options::name_clashes::{has_name, note_of_prefixes, prefixed};
+use crate::options::{self, Node, command_line};
 use crate::program::Program;
 
 /// A hidden option, whose default lists the names that the application uses itself.
@@ -34,34 +33,20 @@ pub struct NodeOptions {
 fn app_option() -> Arg {
     let help =
         "Address for the public, with the application's routes and the health checks, but no route for operators";
-    Arg::new(APP).long(APP).value_name("HOST:PORT").help(help).value_parser(parse_listen_address)
-}
-
-/// Returns why a value is wrong, if it is that of an option which only [`serve`](crate::EmbeddedNode::serve) has.
-fn error_for_serve(option: &str, value: &OsStr) -> Option<String> {
-    let value = value.to_string_lossy();
-    match option {
-        APP => parse_listen_address(&value).err().map(|error| error.to_string()),
-        HTTP_IDLE_TIMEOUT => parse_idle_timeout(&value).err(),
-        _ => None,
-    }
+    options::app_option().help(help)
 }
 
 /// Returns the options with their names.
 fn offered() -> Vec<(String, Arg)> {
-    let parser = command_line(Program::named(""), &|option| option, |command| command);
+    let parser = command_line(Program::named(""), &|option| option);
     let options = parser.find_subcommand("node").into_iter().flat_map(Command::get_arguments).cloned();
     let options = options.chain([app_option()]).filter_map(|option| {
         let name = option.get_long()?.to_owned();
         let threads = "Threads for HTTP, and as many for the shards of entities [default: half of the cores]";
-        let option = if name == HOST_THREADS { option.help(threads) } else { option };
+        let option = if name == "host-threads" { option.help(threads) } else { option };
         Some((name, option))
     });
     options.collect()
-}
-
-fn prefixed(name: &str) -> String {
-    format!("raft-{name}")
 }
 
 impl NodeOptions {
@@ -78,40 +63,24 @@ impl NodeOptions {
         // All other variables with the program's name belong to the application.
         let variables = offered().into_iter().filter_map(|(name, _)| {
             let value = std::env::var_os(self.variable_of(program, &name))?;
-            if error_for_serve(&name, &value).is_some() {
-                None
-            } else {
-                Some((variable_name(program, &name).into(), value))
-            }
+            Some((variable_name(program, &name).into(), value))
         });
-        let parser =
-            command_line(application.program, &|option| application.service.adapt_option(option), |command| command);
+        let parser = command_line(application.program, &|option| application.service.adapt_option(option));
         let parser =
             parser.mut_subcommand("node", |node| node.arg(app_option()).override_usage(format!("{program} [OPTIONS]")));
-        Ok(ValidatedConfig::read(&parser, args, variables.collect())?.0)
+        Ok(ValidatedConfig::read(&parser, Vec::new(), args, variables.collect())?.0)
     }
 
     fn variable_of(&self, program: &str, option: &str) -> String {
         variable_name(program, &if self.is_taken(option) { prefixed(option) } else { option.to_owned() })
     }
 
-    /// Returns the error of a variable that [`read`](Self::read) has left out, because a program with its own `HttpServer` may use that
-    /// name for something else.
-    pub(crate) fn wrong_variable(&self, program: &str) -> Option<String> {
-        [APP, HTTP_IDLE_TIMEOUT].into_iter().filter(|option| !self.typed.contains_key(*option)).find_map(|option| {
-            let variable = self.variable_of(program, option);
-            Some(format!("variable {variable}: {}", error_for_serve(option, &std::env::var_os(&variable)?)?))
-        })
-    }
-
     /// Returns a line for the end of an error, if some options have other names in this program than in the error.
     pub(crate) fn note_of_prefixes(&self) -> String {
-        let renamed: Vec<_> = self.taken.iter().map(|name| format!("--{name} is --{}", prefixed(name))).collect();
-        match renamed.len() {
-            0 => String::new(),
-            all if all == offered().len() => "\nIn this program, all options of the node begin with --raft-".to_owned(),
-            _ => format!("\nIn this program, the node's {}", renamed.join(", ")),
+        if self.taken.len() == offered().len() {
+            return "\nIn this program, all options of the node begin with --raft-".to_owned();
         }
+        note_of_prefixes(&self.taken).map(|note| format!("\n{note}")).unwrap_or_default()
     }
 
     fn is_taken(&self, name: &str) -> bool {
@@ -138,10 +107,7 @@ impl NodeOptions {
         for (name, mut option) in offered() {
             // Without its feature `string`, clap takes only static names. A program builds its parser once.
             let id: &'static str = prefixed(&name).leak();
-            let clashes = |own: &Arg| {
-                own.get_long() == Some(&name) || own.get_all_aliases().is_some_and(|all| all.contains(&&*name))
-            };
-            if prefixes_all || command.get_arguments().any(clashes) {
+            if prefixes_all || command.get_arguments().any(|own| has_name(own, &name)) {
                 option = option.long(id);
                 taken.push(&*name.leak());
             }

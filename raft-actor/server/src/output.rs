@@ -7,7 +7,6 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::collections::VecDeque;
 use std::fmt::Display;
-use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -25,8 +24,9 @@ mod line_format;
 mod line_tests;
 mod log_crate;
 mod log_filter;
+pub(crate) mod stdout_file;
 
-pub use log_filter::{LogFilter, LogLevel, LogLevelError};
+pub(crate) use log_filter::{LogFilter, LogLevel};
 
 /// Maximum size of the lines that wait for the reader, in bytes.
 const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -177,7 +177,7 @@ fn subscriber(
 
 impl Output {
     /// Standard output, for results.
-    pub fn stdout() -> Self {
+    pub(crate) fn stdout() -> Self {
         Self::start("stdout", io::stdout(), false)
     }
 
@@ -243,12 +243,12 @@ impl LineSender {
     }
 
     /// Returns the filter that selects which messages are logged, or `None` if this output is not the program's log.
-    pub fn filter(&self) -> Option<LogFilter> {
+    pub(crate) fn filter(&self) -> Option<LogFilter> {
         self.shared.lock_queue().filter.clone()
     }
 
     /// Returns the number of lines that the reader did not get, because it was too slow or had exited.
-    pub fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.shared.lock_queue().dropped
     }
 
@@ -381,38 +381,6 @@ fn write_all(out: &mut impl Write, mut text: &[u8]) -> io::Result<()> {
 
 fn count_lines(message: &[u8]) -> u64 {
     message.iter().filter(|byte| **byte == b'\n').count() as u64
-}
-
-#[doc(hidden)]
-#[deprecated(note = "use `LineSender`")]
-pub type Lines = LineSender;
-
-#[doc(hidden)]
-impl LineSender {
-    #[deprecated(note = "use `push_line`")]
-    pub fn say(&self, message: impl Display) {
-        self.push_line(message);
-    }
-}
-
-/// If standard output is a plain file, lets only its owner read it, and returns it.
-#[cfg(unix)]
-pub fn restrict_stdout() -> Option<File> {
-    use std::os::fd::AsFd;
-    use std::os::unix::fs::PermissionsExt;
-
-    let file = File::from(std::io::stdout().as_fd().try_clone_to_owned().ok()?);
-    // A file that has content already is a log, which others may need.
-    let found = file.metadata().ok().filter(|found| found.is_file() && found.len() == 0)?;
-    // Ignore an error, because the file may belong to another user.
-    let _ = file.set_permissions(PermissionsExt::from_mode(found.permissions().mode() & 0o700));
-    Some(file)
-}
-
-/// Does nothing on this system.
-#[cfg(not(unix))]
-pub fn restrict_stdout() -> Option<File> {
-    None
 }
 
 #[cfg(test)]

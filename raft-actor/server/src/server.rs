@@ -20,7 +20,7 @@ use crate::http::retry_headers::RetryHeaders;
 use crate::log_command;
 use crate::node_context::{NodeSetup, RunningNode};
 use crate::one_group::{self, OneGroup};
-use crate::options::{command_line, own_names};
+use crate::options::{command_line, with_own_options};
 use crate::output::LineSender;
 use crate::program::{PortServer, Program};
 use crate::service::{ApplicationPort, NodePlace, Service, StartFuture, TaskFuture};
@@ -68,6 +68,10 @@ impl<S: StateMachine, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// Like [`new`](Server::new), for an application with options of its own. They can come from the command line, the
     /// configuration file and variables, like all others. Routes get them as `web::Data<O>`. They must not change what `apply`
     /// does, because they may differ between members.
+    ///
+    /// If one of them has the name of an option that tunes or repairs the node, the node's option gets a prefix, as in `--raft-key-ttl`.
+    /// With the name of any other option of the node, such as `--data-dir` or `--tokens`, the program refuses to start.
+    /// [SETTINGS](raft_actor::manual::reference::settings) lists the options that can get the prefix.
     ///
     /// Describe the options with clap's `#[derive(clap::Args)]`. A task gets them from [`RunningNode::options`], and the closure of
     /// [`host`](Self::host) can use them to change the settings of each node. This example adds the option `--waiting-customers`:
@@ -425,8 +429,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         args: Vec<OsString>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<(ValidatedConfig, O), ConfigError> {
-        let parser = command_line(self.program, &|option| self.service.adapt_option(option), O::augment_args);
-        let (config, matches) = ValidatedConfig::read(&parser.subcommands(listed), args, variables)?;
+        let parser = command_line(self.program, &|option| self.service.adapt_option(option));
+        let (parser, renamed) = with_own_options(parser, O::augment_args).map_err(ConfigError::name_clash)?;
+        let (config, matches) = ValidatedConfig::read(&parser.subcommands(listed), renamed, args, variables)?;
         Ok((config, O::from_arg_matches(&matches).map_err(|error| ConfigError::usage(error, String::new()))?))
     }
 
@@ -439,7 +444,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         commands::check(config, &self.into_application(options))
     }
 
-    /// Like [`run`](Self::run), with options that the program has [read](Self::read_config) or built. `log` is where it logs.
+    /// Like [`run`](Self::run), with options that the program has [read](Self::read_config). `log` is where it logs, usually
+    /// the lines of [`log_to_stderr`](crate::output::log_to_stderr).
     ///
     /// # Errors
     /// The reason why a node cannot start or continue.
@@ -470,7 +476,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             launch: Box::new(move |host, place| launch(host, place, Arc::clone(&options))),
             routes,
             is_http_multi_threaded: self.is_http_multi_threaded,
-            own_options: own_names(O::augment_args),
+            renamed_options: Vec::new(),
             roles,
             retry_headers,
             checks_origins: self.checks_origins,

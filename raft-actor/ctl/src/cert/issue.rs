@@ -129,7 +129,7 @@ fn issue(terms: &IssueOptions, file: &str, params: CertificateParams) -> Result<
     let dir = &terms.place.dir;
     let ca_file = dir.join("ca.pem");
     let ca_key = dir.join("ca.key");
-    let ca_pem = raft_actor_server::input::read_text_file(&ca_key)
+    let ca_pem = raft_actor_server::internal::read_text_file(&ca_key)
         .map_err(|source| Failure::NoCa { path: ca_key.clone(), source })?;
     let ca_key = KeyPair::from_pem(&ca_pem).map_err(|_| {
         Failure::Unissued(format!("{} is no key of raftctl cert ca, or has a passphrase", ca_key.display()))
@@ -200,8 +200,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::RaftCtl;
-    use crate::options::Command;
+    use crate::options::{Command, RaftCtl};
 
     fn run(dir: &Path, args: &str) -> Result<Vec<IssuedCert>, String> {
         let words = format!("raftctl cert {args} --dir {}", dir.display());

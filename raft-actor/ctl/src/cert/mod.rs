@@ -7,7 +7,7 @@ use super::printer::Printer;
 mod issue;
 mod options;
 
-pub use options::{CaDirectory, CertOptions, IssueOptions, Kind};
+pub(crate) use options::CertOptions;
 
 #[cfg(feature = "tls")]
 pub(super) fn create(cert: &CertOptions, out: Printer) -> Result<(), Failure> {
@@ -20,15 +20,3 @@ pub(super) fn create(cert: &CertOptions, out: Printer) -> Result<(), Failure> {
 pub(super) fn create(_: &CertOptions, _: Printer) -> Result<(), Failure> {
     Err(Failure::NoTls)
 }
-
-#[doc(hidden)]
-#[deprecated(note = "use `IssueOptions`")]
-pub type Terms = IssueOptions;
-
-#[doc(hidden)]
-#[deprecated(note = "use `CaDirectory`")]
-pub type Place = CaDirectory;
-
-#[doc(hidden)]
-#[deprecated(note = "use `CertOptions`")]
-pub type Cert = CertOptions;

@@ -15,15 +15,15 @@ changes to TLS.";
 /// Options of `raftctl cert`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXAMPLE)]
-pub struct CertOptions {
+pub(crate) struct CertOptions {
     /// What to create.
     #[command(subcommand)]
-    pub kind: Kind,
+    pub(crate) kind: Kind,
 }
 
 /// The kinds of certificates.
 #[derive(Debug, Clone, Subcommand)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Creates a CA, which issues the certificates of the nodes and clients
     Ca(CaDirectory),
     /// Creates a certificate for each of these nodes
@@ -58,27 +58,27 @@ pub enum Kind {
 
 /// The directory of the CA's files.
 #[derive(Debug, Clone, Args)]
-pub struct CaDirectory {
+pub(crate) struct CaDirectory {
     /// Directory of the CA, with ca.pem and ca.key
     #[arg(long, default_value = "certs", value_name = "DIR")]
-    pub dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 /// The cluster that a new certificate is for, how long it is valid, and where its files go.
 #[derive(Debug, Clone, Args)]
-pub struct IssueOptions {
+pub(crate) struct IssueOptions {
     /// Name of the cluster (--cluster of each node)
     #[arg(long, value_name = "NAME")]
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Number of days for which the certificate is valid
     #[arg(long, default_value_t = 365, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=3650))]
-    pub days: u32,
+    pub(crate) days: u32,
     /// Where the CA is.
     #[command(flatten)]
-    pub place: CaDirectory,
+    pub(crate) place: CaDirectory,
     /// Directory for the new files, if it is not that of the CA. Existing files are never overwritten
     #[arg(long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
+    pub(crate) out: Option<PathBuf>,
 }
 
 /// Parses a host name or an IP address.

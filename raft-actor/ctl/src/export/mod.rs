@@ -24,7 +24,7 @@ use std::path::PathBuf;
 
 use raft_actor::backup::BackupFile;
 use raft_actor_entities::StoredEntities;
-use raft_actor_server::output::restrict_stdout;
+use raft_actor_server::internal::restrict_stdout;
 
 use self::error::ExportError;
 use self::json::JsonWriter;
@@ -67,7 +67,7 @@ pub(super) struct ExportOptions {
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     entity: Option<String>,
     /// Need no leader: print what this node has applied
-    #[arg(long, visible_alias = "stale", conflicts_with = "file")]
+    #[arg(long, conflicts_with = "file")]
     possibly_old: bool,
 }
 

@@ -50,11 +50,11 @@ impl FromStr for Role {
 
 /// A person or program that holds a token or certificate for the HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CredentialHolder {
+pub(crate) struct CredentialHolder {
     /// The holder's name, which appears in the node's log messages.
-    pub name: String,
+    pub(crate) name: String,
     /// The permissions of this token or certificate holder.
-    pub role: Role,
+    pub(crate) role: Role,
 }
 
 /// The access list. Each line of its file has a role, the SHA-256 of a token or the name in a certificate, and the name
@@ -116,13 +116,13 @@ impl AccessList {
     }
 
     /// Returns the holder of this token. Only hashes are compared, so the duration of the look-up reveals no token.
-    pub fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
+    pub(crate) fn holder_of_token(&self, token: &str) -> Option<&CredentialHolder> {
         self.entries.get(&Credential::Token(Sha256::digest(token).into()))
     }
 
     /// Returns the holder of the certificate with these names. If several holders match, returns the one with the
     /// highest role.
-    pub fn holder_of_certificate(&self, names: &[String]) -> Option<&CredentialHolder> {
+    pub(crate) fn holder_of_certificate(&self, names: &[String]) -> Option<&CredentialHolder> {
         let holders = names.iter().filter_map(|name| self.entries.get(&Credential::Certificate(name.clone())));
         holders.max_by_key(|holder| holder.role)
     }

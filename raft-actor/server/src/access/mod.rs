@@ -16,7 +16,8 @@ use super::options::AccessOptions;
 
 mod list;
 
-pub use list::{AccessList, AccessListError, CredentialHolder, Role};
+pub(crate) use list::CredentialHolder;
+pub use list::{AccessList, AccessListError, Role};
 
 /// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -56,7 +57,7 @@ pub enum AccessError {
 
 /// A node's current access list, and the token file that it is read from.
 #[derive(Debug)]
-pub struct ReloadableAccessList {
+pub(crate) struct ReloadableAccessList {
     path: PathBuf,
     /// The list in force. Requests wait only while a complete list takes its place. Long answers are notified of that.
     list: AssertUnwindSafe<watch::Sender<Arc<AccessList>>>,
@@ -77,7 +78,7 @@ impl ReloadableAccessList {
     ///
     /// # Errors
     /// If the token file cannot be read, has an invalid line, or has no entry.
-    pub fn open(path: &Path) -> Result<Self, AccessError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, AccessError> {
         let text = read_token_file(path)?;
         let list = Arc::new(parse_access_list(path, &text)?);
         if list.is_empty() {
@@ -88,12 +89,12 @@ impl ReloadableAccessList {
     }
 
     /// Returns the current access list.
-    pub fn list(&self) -> Arc<AccessList> {
+    pub(crate) fn list(&self) -> Arc<AccessList> {
         Arc::clone(&self.list.borrow())
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
-    pub async fn reload_on_change(self: Arc<Self>) -> Infallible {
+    pub(crate) async fn reload_on_change(self: Arc<Self>) -> Infallible {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             let guard = Arc::clone(&self);
@@ -167,7 +168,7 @@ impl AccessOptions {
     ///
     /// # Errors
     /// If the token file cannot be read, has an invalid line, or has no entry.
-    pub fn load_access_list(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
+    pub(crate) fn load_access_list(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
         self.tokens.as_deref().map(|path| ReloadableAccessList::open(path).map(Arc::new)).transpose()
     }
 }
@@ -178,30 +179,6 @@ fn read_token_file(path: &Path) -> Result<String, AccessError> {
 
 fn parse_access_list(path: &Path, text: &str) -> Result<AccessList, AccessError> {
     text.parse().map_err(|source| AccessError::Invalid { path: path.to_owned(), source })
-}
-
-#[doc(hidden)]
-#[deprecated(note = "use `ReloadableAccessList`")]
-pub type Guard = ReloadableAccessList;
-
-#[doc(hidden)]
-#[deprecated(note = "use `CredentialHolder`")]
-pub type Holder = CredentialHolder;
-
-#[doc(hidden)]
-impl ReloadableAccessList {
-    #[deprecated(note = "use `reload_on_change`")]
-    pub async fn keep_current(self: Arc<Self>) -> Infallible {
-        self.reload_on_change().await
-    }
-}
-
-#[doc(hidden)]
-impl AccessOptions {
-    #[deprecated(note = "use `load_access_list`")]
-    pub fn guard(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
-        self.load_access_list()
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use super::origin::Origin;
+use crate::options::name_clashes::NameClash;
 use crate::options::{OptionsError, is_unknown_host};
 
 /// Why the program cannot start with a configuration, or a request for help. The text says what to change.
@@ -43,6 +44,17 @@ pub enum ConfigError {
         /// The name of the valid environment variable that was probably meant.
         option: String,
     },
+    /// One of the application's own options clashes with an option of the node that cannot take the prefix `--raft-`.
+    #[error(
+        "this program's own option `{field}` clashes with the node's option --{option}; give it another name and another field \
+         name in the struct of Server::with_options"
+    )]
+    NameClash {
+        /// The id of the application's option, which is usually the name of its field.
+        field: String,
+        /// The name of the node's option, without dashes at the front.
+        option: String,
+    },
     /// The configuration file cannot be read.
     #[error("cannot read the configuration file {path} (given by: {named_by}): {source}")]
     File {
@@ -56,6 +68,10 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
+    pub(crate) fn name_clash(NameClash { field, option }: NameClash) -> Self {
+        Self::NameClash { field, option }
+    }
+
     pub(crate) fn usage(error: clap::Error, origins: String) -> Self {
         Self::Usage { error: Box::new(error), origins }
     }
@@ -77,7 +93,7 @@ impl ConfigError {
             Self::Options { .. } => {
                 writeln!(io::stderr(), "{name}: {self}\n{name} --help and {name} node --help have complete examples.")
             }
-            Self::Value { .. } | Self::MistypedVariable { .. } | Self::File { .. } => {
+            Self::Value { .. } | Self::MistypedVariable { .. } | Self::NameClash { .. } | Self::File { .. } => {
                 writeln!(io::stderr(), "{name}: {self}")
             }
         };

@@ -17,6 +17,8 @@ mod value_origins;
 
 pub use error::ConfigError;
 pub(crate) use option_catalog::variable_name;
-pub use origin::{Origin, Setting};
+pub use origin::Origin;
+pub(crate) use origin::Setting;
 pub use validated::ValidatedConfig;
-pub(crate) use validated::{HttpOptions, MoreOptions};
+
+pub use crate::options::OptionsError;

@@ -35,11 +35,11 @@ impl fmt::Display for Origin {
 
 /// An option with its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setting {
+pub(crate) struct Setting {
     /// The name, without dashes at the front.
-    pub name: String,
+    pub(crate) name: String,
     /// The values: none if the option has no value, several if it is a list.
-    pub values: Vec<String>,
+    pub(crate) values: Vec<String>,
     /// Where the option's values were set.
-    pub origin: Origin,
+    pub(crate) origin: Origin,
 }

@@ -3,7 +3,7 @@ use std::path::Path;
 
 use super::option_catalog::OptionCatalog;
 use super::*;
-use crate::options::{self, Command, CommandLine, Node, Peer};
+use crate::options::{self, Command, CommandLine, Dev, HostContext, HttpOptions, Node, Peer};
 use crate::snapshot_policy::SnapshotPolicy;
 
 const FILE: &str = r#"
@@ -20,14 +20,14 @@ heartbeat-ms = 50
 "#;
 
 fn parser() -> clap::Command {
-    options::command_line(crate::program::Program::named("raft-kv"), &|option| option, |command| command)
+    options::command_line(crate::program::Program::named("raft-kv"), &|option| option)
 }
 
 fn read_as_kv(
     args: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<ValidatedConfig, ConfigError> {
-    Ok(ValidatedConfig::read(&parser(), Vec::from_iter(args), Vec::from_iter(variables))?.0)
+    Ok(ValidatedConfig::read(&parser(), Vec::new(), Vec::from_iter(args), Vec::from_iter(variables))?.0)
 }
 
 /// Reads a configuration with this file, these variables and these arguments.
@@ -46,6 +46,13 @@ fn node_options(start: ValidatedConfig) -> Node {
     match start.command {
         Command::Node(node) => node,
         Command::Dev(_) => panic!("it says node"),
+    }
+}
+
+fn dev_options(start: ValidatedConfig) -> Dev {
+    match start.command {
+        Command::Dev(dev) => dev,
+        Command::Node(_) => panic!("it says dev"),
     }
 }
 
@@ -157,7 +164,7 @@ fn check_shows_each_option_with_value_and_source() {
 fn explicit_snapshot_interval_is_exact() {
     let snapshots = |args: &str, variable: Option<&str>| {
         let variables = variable.map(|value| ("RAFT_KV_SNAPSHOT_EVERY".into(), value.into()));
-        read_as_kv(args.split(' ').map(Into::into), variables).expect("it is valid").snapshot_policy()
+        dev_options(read_as_kv(args.split(' ').map(Into::into), variables).expect("it is valid")).host.snapshots
     };
     assert_eq!(snapshots("raft-kv", None), SnapshotPolicy::BySize);
     assert_eq!(snapshots("raft-kv dev --snapshot-every 100000", None), SnapshotPolicy::AsOrdered);
@@ -268,13 +275,6 @@ fn options_of_the_application_come_from_its_variables() {
     }
 }
 
-#[test]
-fn default_threads_follow_the_cores() {
-    let counts = [(1, 1), (2, 1), (8, 1), (8, 3), (128, 1)]
-        .map(|(cores, nodes)| super::validated::default_threads(cores, nodes));
-    assert_eq!(counts, [1, 1, 4, 1, 16]);
-}
-
 fn plain_server() -> crate::Server<raft_actor::test_counter::Counter> {
     crate::Server::new("shop", |_| Ok(raft_actor::test_counter::Counter::default()))
 }
@@ -288,7 +288,8 @@ fn http_options<S: 'static, O: clap::Args + Send + Sync + 'static>(
     let args = format!("shop dev --nodes 1 {args}").split_whitespace().map(OsString::from).collect();
     let variables = variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
     let (config, options) = server.read_config(args, variables).expect("valid");
-    config.more_options_on(16, &server.into_application(options)).expect("valid").http
+    let context = HostContext { default_threads: 8, ..server.into_application(options).host_context(1) };
+    dev_options(config).host.http(context)
 }
 
 #[test]
@@ -312,77 +313,92 @@ fn idle_timeout_is_an_option_like_the_others() {
     assert!(read_config("http-idle-timeout = \"0s\"", &[], "dev").is_err_and(|why| why.contains("at least 1s")));
 }
 
-#[test]
-fn program_keeps_an_option_whose_name_a_later_release_uses() {
-    #[derive(clap::Args)]
-    struct Own {
-        #[arg(long)]
-        host_threads: u32,
-        #[arg(long)]
-        http_idle_timeout: u32,
-    }
-    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
-    let http = http_options(crate::Server::with_options("shop", open), "--host-threads 5 --http-idle-timeout 7", &[]);
-    assert_eq!((http.route_threads, http.idle_timeout.as_secs()), (1, 660));
-}
+const NODE: &str = "shop node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --join";
 
-/// Returns the options of `shop node` with these further arguments.
-fn more_options<S: 'static, O: clap::Args + Send + Sync + 'static>(
-    server: crate::Server<S, O>,
-    args: &str,
-) -> MoreOptions {
-    let line = format!(
-        "shop node --id 1 --cluster demo --data-dir d1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --join {args}"
-    );
-    let (config, options) =
-        server.read_config(line.split_whitespace().map(OsString::from).collect(), Vec::new()).expect("valid");
-    config.more_options_on(16, &server.into_application(options)).expect("valid")
+/// Reads a command line of a program with the options `O`.
+fn read_with<O: clap::Args + Send + Sync + 'static>(
+    line: &str,
+    variables: &[(&str, &str)],
+) -> Result<(ValidatedConfig, O), ConfigError> {
+    let open = |_: &crate::NodeSetup<O>| Ok(raft_actor::test_counter::Counter::default());
+    let variables = variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
+    crate::Server::with_options("shop", open)
+        .read_config(line.split_whitespace().map(OsString::from).collect(), variables)
 }
 
 #[test]
-fn options_of_a_rollout_are_read_unless_the_program_has_their_names() {
+fn options_of_a_rollout_are_read() {
+    let read = |args: &str| {
+        let (config, ()) = read_with(&format!("{NODE} {args}"), &[]).expect("valid");
+        let builds = node_options(config).builds;
+        (builds.holds_switch, builds.switch_pause_max.as_secs(), builds.allows_mixed_builds, builds.only_hands_over)
+    };
+    assert_eq!(read(""), (false, 4, false, false));
+    assert_eq!(read("--hold-switch --switch-pause-max 20s --allow-mixed-builds --hand-over"), (true, 20, true, true));
+}
+
+#[test]
+fn option_of_the_node_gets_the_prefix_if_the_program_has_its_name() {
     #[derive(clap::Args)]
     struct Own {
+        #[arg(long)]
+        key_ttl: u32,
         #[arg(long)]
         hand_over: bool,
-        #[arg(long)]
-        switch_pause_max: u32,
     }
-    let read = |more: MoreOptions| {
-        let crate::options::BuildOptions { holds_switch, switch_pause_max, allows_mixed_builds, only_hands_over } =
-            more.builds;
-        (holds_switch, switch_pause_max.map(|pause| pause.as_secs()), allows_mixed_builds, only_hands_over)
+    let read = |args: &str, variables: &[(&str, &str)]| {
+        let (config, own) = read_with::<Own>(&format!("{NODE} {args}"), variables).expect("valid");
+        assert_eq!(config.renamed, ["hand-over", "key-ttl"]);
+        let node = node_options(config);
+        (own.key_ttl, own.hand_over, node.host.key_ttl.as_secs(), node.builds.only_hands_over)
     };
-    assert_eq!(read(more_options(plain_server(), "")), (false, Some(4), false, false));
-    let all = "--hold-switch --switch-pause-max 20s --allow-mixed-builds --hand-over";
-    assert_eq!(read(more_options(plain_server(), all)), (true, Some(20), true, true));
-    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
-    let own = more_options(crate::Server::with_options("shop", open), "--hold-switch --hand-over --switch-pause-max 7");
-    assert_eq!(read(own), (true, None, false, false));
+    assert_eq!(read("--key-ttl 7 --hand-over", &[]), (7, true, 86_400, false));
+    assert_eq!(read("--key-ttl 7 --raft-key-ttl 1m --raft-hand-over", &[]), (7, false, 60, true));
+    assert_eq!(read("", &[("SHOP_KEY_TTL", "7"), ("SHOP_RAFT_KEY_TTL", "1m")]), (7, false, 60, false));
 }
 
 #[test]
-fn aliases_of_the_program_keep_their_names() {
+fn alias_of_the_program_gives_fresh_the_prefix() {
     #[derive(clap::Args)]
     struct Own {
-        #[arg(long, alias = "fresh", visible_alias = "hand-over")]
+        #[arg(long, alias = "fresh")]
         reload: bool,
-        #[arg(short, alias = "key-ttl")]
-        x: Option<String>,
     }
-    let open = |_: &crate::NodeSetup<Own>| Ok(raft_actor::test_counter::Counter::default());
-    let more = more_options(crate::Server::with_options("shop", open), "--hand-over --key-ttl never");
-    assert!(!more.builds.only_hands_over);
+    for command in ["shop", "shop dev"] {
+        let read = |args: &str| {
+            let (config, own) = read_with::<Own>(&format!("{command} {args}"), &[]).expect("valid");
+            (own.reload, dev_options(config).is_fresh)
+        };
+        assert_eq!([read("--fresh"), read("--raft-fresh")], [(true, false), (false, true)]);
+    }
 }
 
 #[test]
-fn jobs_leave_half_of_a_stop_to_the_snapshot_of_one_build() {
-    let grace = |server, args| more_options(server, args).stop_grace.as_secs();
-    assert_eq!([grace(plain_server(), ""), grace(plain_server(), "--stop-timeout 60s")], [5, 56]);
-    assert_eq!(grace(plain_server().one_build_at_a_time(), "--stop-timeout 60s"), 20);
-    let of_member =
-        |seconds| super::validated::member_stop_timeout(std::time::Duration::from_secs(seconds)).as_millis();
-    assert_eq!([1, 9].map(of_member), [900, 8500]);
+fn clash_that_no_prefix_solves_is_refused() {
+    #[derive(clap::Args)]
+    struct SameName {
+        #[arg(long = "tokens")]
+        coupons: Option<String>,
+    }
+    #[derive(clap::Args)]
+    struct SameField {
+        #[arg(long = "database")]
+        cluster: Option<String>,
+    }
+    #[derive(clap::Args)]
+    struct BothNames {
+        #[arg(long, alias = "raft-key-ttl")]
+        key_ttl: Option<String>,
+    }
+    for (error, says) in [
+        (read_with::<SameName>("shop dev", &[]).err(), "`coupons` clashes with the node's option --tokens"),
+        (read_with::<SameField>(NODE, &[]).err(), "`cluster` clashes with the node's option --cluster"),
+        (read_with::<BothNames>(NODE, &[]).err(), "`key_ttl` clashes with the node's option --raft-key-ttl"),
+    ] {
+        let error = error.expect(says);
+        assert!(error.to_string().contains(says), "{error}");
+        assert_eq!(error.exit_code(), 2);
+    }
 }
 
 /// A name with a zero byte fails without a question to the name server.

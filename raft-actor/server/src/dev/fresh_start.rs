@@ -10,6 +10,7 @@ use raft_actor::log_storage::{DataDirectory, LogError};
 use crate::application::Application;
 use crate::data_dir::{PENDING_RESTORE_FILE, PROGRAM_FILE, STATE_DIRECTORY};
 use crate::failure::Failure;
+use crate::options::name_clashes::prefixed;
 use crate::options::{DEV_CLUSTER, FRESH, NODES_MAX};
 
 const IDENTITY_FILE: &str = "identity";
@@ -32,13 +33,11 @@ const BEFORE_REPAIR: &str = "before-repair-";
 /// Returns the sentence that ends each message about data that this build cannot use.
 pub(crate) fn advice(application: &Application, data_dir: &Path) -> String {
     let data_dir = data_dir.display();
-    if application.own_options.iter().any(|own| own == FRESH) {
-        format!("For a fresh start, delete {data_dir}, or run dev with another --data-dir")
-    } else {
-        format!(
-            "For a fresh start, run dev with --fresh, which deletes the nodes' data in {data_dir}, or with another --data-dir"
-        )
-    }
+    let is_renamed = application.renamed_options.iter().any(|name| name == FRESH);
+    let fresh = if is_renamed { prefixed(FRESH) } else { FRESH.to_owned() };
+    format!(
+        "For a fresh start, run dev with --{fresh}, which deletes the nodes' data in {data_dir}, or with another --data-dir"
+    )
 }
 
 /// Deletes the data of all nodes. Deletes nothing if a node runs, or if a directory belongs to another program or cluster.

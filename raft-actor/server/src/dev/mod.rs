@@ -18,7 +18,6 @@ use super::access::ReloadableAccessList;
 use super::application::Application;
 use super::browsers::HttpPeer;
 use super::certificates::Certificates;
-use super::config::MoreOptions;
 use super::failure::Failure;
 use super::http::host_names::HostNames;
 use super::node_slot::NodeSlot;
@@ -43,43 +42,33 @@ const HOLD_REQUESTS_MAX: Duration = Duration::from_secs(15);
 /// How long each node may spend on the digests of single commands between two state checks.
 const COMPARISON_TIME_MAX: Duration = Duration::from_millis(100);
 
-/// Checks the options, and loads the files that they name.
-fn load_files(
-    application: &Application,
-    options: &Dev,
-    more: &MoreOptions,
-) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
-    options.check()?;
+/// Checks the data directories, and loads the files that the options name.
+fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
     let program = application.record();
     (1..=options.nodes).try_for_each(|id| program.check_owns(&options.data_dir.join(id.to_string())))?;
-    if !more.is_fresh {
+    if !options.is_fresh {
         check_node_count(&options.data_dir, options.nodes)?;
     }
     Ok(options.access.load_access_list()?)
 }
 
 /// Checks what [`run`] does before the nodes read their logs.
-pub(super) fn check(application: &Application, options: &Dev, more: &MoreOptions) -> Result<(), Failure> {
-    load_files(application, options, more)?;
+pub(super) fn check(application: &Application, options: &Dev) -> Result<(), Failure> {
+    load_files(application, options)?;
     options.members().into_iter().try_for_each(|(id, raft, http)| {
-        let others = [(http, "--http-base")].into_iter().chain(app_address(id, more).map(|app| (app, "--app-base")));
-        check_start(id, host_builder(application, id, options, more), (raft, "--raft-base"), others)
+        let others = [(http, "--http-base")].into_iter().chain(app_address(id, options).map(|app| (app, "--app-base")));
+        check_start(id, host_builder(application, id, options), (raft, "--raft-base"), others)
     })
 }
 
 /// Returns where a node serves the application's own port, if there is one.
-fn app_address(id: u64, more: &MoreOptions) -> Option<SocketAddr> {
-    Some(SocketAddr::from(([127, 0, 0, 1], more.app_base? + u16::try_from(id - 1).ok()?)))
+fn app_address(id: u64, options: &Dev) -> Option<SocketAddr> {
+    Some(SocketAddr::from(([127, 0, 0, 1], options.app_base? + u16::try_from(id - 1).ok()?)))
 }
 
 /// Runs the nodes until the process is asked to stop.
-pub(super) async fn run(
-    application: Arc<Application>,
-    options: Dev,
-    more: MoreOptions,
-    log: Option<LineSender>,
-) -> Result<(), Failure> {
-    let guard = load_files(&application, &options, &more)?;
+pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option<LineSender>) -> Result<(), Failure> {
+    let guard = load_files(&application, &options)?;
     let signals = prepare_process()?.stopping_with_terminal();
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
@@ -106,7 +95,8 @@ pub(super) async fn run(
     let mut ports = Vec::new();
     for (id, raft, http) in members {
         let listener = listen(http, "--http-base")?;
-        let port = app_address(id, &more).map(|app| listen(app, "--app-base").map(ApplicationPort::new)).transpose()?;
+        let port =
+            app_address(id, &options).map(|app| listen(app, "--app-base").map(ApplicationPort::new)).transpose()?;
         let data_dir = options.data_dir.join(id.to_string());
         let place =
             NodePlace { id, data_dir, access: guard.clone(), port, replace_after: None, founding: Arc::default() };
@@ -114,8 +104,7 @@ pub(super) async fn run(
         let certificates = Certificates::default();
         let of_host = Arc::clone(&application);
         let options = options.clone();
-        let more = more.clone();
-        let build = move || host_builder(&of_host, id, &options, &more);
+        let build = move || host_builder(&of_host, id, &options);
         let mut slot = NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build);
         slot.fresh_start_advice = Some(Arc::clone(&advice));
         let transport = slot.bind()?;
@@ -123,7 +112,7 @@ pub(super) async fn run(
         let page = page.clone();
         ports.push((transport, ServedNode { slot, listener, page, certificates, host_names, has_front_ends }, http));
     }
-    if more.is_fresh {
+    if options.is_fresh {
         fresh_start::delete_data(&application, &options.data_dir)?;
         let sentence = "--fresh: the nodes begin without the data of earlier runs";
         report.print(sentence, &json!({ "event": "fresh", "data_dir": options.data_dir }));
@@ -133,7 +122,7 @@ pub(super) async fn run(
     for (transport, node, http) in ports {
         let id = node.slot.id();
         node.slot.start(transport).await?;
-        let app = app_address(id, &more).map(|app| format!(", the application on {app}")).unwrap_or_default();
+        let app = app_address(id, &options).map(|app| format!(", the application on {app}")).unwrap_or_default();
         report.print(
             &format!("node {id}: http://{http}{app}"),
             &json!({ "event": "serving", "node_id": id, "http": http.to_string() }),
@@ -141,15 +130,16 @@ pub(super) async fn run(
         tokio::spawn(report.clone().report_leaders(node.slot.watch_node()));
         nodes.push(node);
     }
-    if let (Some(first), Some(PortServer::Program)) = (app_address(1, &more), application.program.port) {
+    if let (Some(first), Some(PortServer::Program)) = (app_address(1, &options), application.program.port) {
         tracing::warn!(
             "{}",
             open_ports::of_program_port(format_args!("each node's port from {first} on (--app-base)"))
         );
     }
-    report.print_hint(&example_commands(&application, &options, &more));
+    report.print_hint(&example_commands(&application, &options));
     let slots = Vec::from_iter(nodes.iter().map(|node| Arc::clone(&node.slot)));
-    let serving = Serving::new(&application, nodes, log, guard, more.http, signals)?;
+    let http_options = options.host.http(application.host_context(options.nodes));
+    let serving = Serving::new(&application, nodes, log, guard, http_options, signals)?;
     let (compared, is_compared) = oneshot::channel();
     // The task ends when this set is dropped.
     let mut background = JoinSet::new();
@@ -190,10 +180,10 @@ async fn hold_requests(slots: &[Arc<NodeSlot>], is_compared: oneshot::Receiver<(
 }
 
 /// Returns example commands for a first-time user.
-fn example_commands(application: &Application, options: &Dev, more: &MoreOptions) -> String {
+fn example_commands(application: &Application, options: &Dev) -> String {
     let members = options.members();
-    let [first, last] =
-        [members[0], members[members.len() - 1]].map(|(id, _, http)| app_address(id, more).unwrap_or(http).to_string());
+    let [first, last] = [members[0], members[members.len() - 1]]
+        .map(|(id, _, http)| app_address(id, options).unwrap_or(http).to_string());
     let requests: String =
         (application.program.example)(&first, &last).lines().map(|line| format!("  {line}\n")).collect();
     let heading = if requests.is_empty() { "" } else { "Try this in another terminal:\n" };
@@ -204,7 +194,7 @@ fn example_commands(application: &Application, options: &Dev, more: &MoreOptions
 }
 
 /// Returns the settings of a node, except for its transport.
-fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOptions) -> HostBuilder {
+fn host_builder(application: &Application, id: u64, options: &Dev) -> HostBuilder {
     let host = options.timing.apply_to(accept_any_replay(RaftHost::builder()));
     let host = host
         .node(id)
@@ -213,7 +203,7 @@ fn host_builder(application: &Application, id: u64, options: &Dev, more: &MoreOp
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
         .snapshot_every(options.snapshot_every)
         .compare_each_command(COMPARISON_TIME_MAX);
-    application.configure(more.apply_to(host, application.service.has_entities()))
+    application.configure(options.host.apply_to(host, application.host_context(options.nodes)))
 }
 
 /// Refuses a directory that contains data of another number of nodes, because the members of a cluster are those of its

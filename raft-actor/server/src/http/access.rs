@@ -46,7 +46,7 @@ fn required_role(request: &HttpRequest, of_application: Option<&Roles>) -> Optio
 }
 
 /// Returns whether a request opens a WebSocket of an embedded node. That counts as a change, because the client can send commands
-/// through it. The routes of a `Server` were released with the rules of `GET`.
+/// through it. On the routes of a `Server` that is not embedded, the rules of `GET` apply.
 pub(super) fn opens_socket(request: &HttpRequest) -> bool {
     request.app_data::<EmbeddedAt>().is_some() && request.headers().get_all(UPGRADE).any(|protocol| protocol != "h2c")
 }

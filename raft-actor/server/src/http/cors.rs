@@ -99,7 +99,7 @@ fn varies_by_origin(headers: &HeaderMap) -> bool {
 ///
 /// With `--tokens` or in an embedded node, it must run no handler, so the node answers without routing it. If the application has asked
 /// for that, a middleware may answer at once instead. Otherwise a public route of a `Server` still gets the preflights of unknown origins,
-/// because released programs answer them there.
+/// so that the application can answer them there.
 pub(super) async fn answer_preflight(
     mut request: ServiceRequest,
     next: Next<impl MessageBody + 'static>,

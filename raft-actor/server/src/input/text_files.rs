@@ -28,7 +28,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
 }
 
 /// Returns a text in UTF-8 without the byte order mark at its beginning.
-pub fn strip_byte_order_mark(bytes: &[u8]) -> &[u8] {
+pub(crate) fn strip_byte_order_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
 }
 

@@ -9,23 +9,24 @@ use super::tls::Tls;
 
 /// The certificate for HTTPS.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Https {
+pub(crate) struct Https {
     /// Serve HTTPS in place of HTTP, with the certificate for the other nodes (--tls-cert). Clients can then show a
     /// certificate of --tls-ca in place of a token
     #[arg(long)]
-    pub https: bool,
+    pub(crate) https: bool,
     /// Serve HTTPS with this certificate, followed by those between it and its CA. Browsers know the CA of public ones. A
     /// changed file is used within a minute
     #[arg(long, value_name = "FILE", requires = "https_key", conflicts_with = "https")]
-    pub https_cert: Option<PathBuf>,
+    pub(crate) https_cert: Option<PathBuf>,
     /// Private key for --https-cert
     #[arg(long, value_name = "FILE", requires = "https_cert")]
-    pub https_key: Option<PathBuf>,
+    pub(crate) https_key: Option<PathBuf>,
 }
 
 /// The files for HTTPS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HttpsFiles<'a> {
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only a build with TLS reads the files"))]
+pub(crate) enum HttpsFiles<'a> {
     /// HTTPS uses the certificate and key with which the node connects to other nodes.
     OfNode,
     /// HTTPS uses a separate certificate and key, at these paths.
@@ -37,7 +38,7 @@ impl Https {
     ///
     /// # Errors
     /// If the node has no certificate.
-    pub fn files(&self, tls: &Tls) -> Result<Option<HttpsFiles<'_>>, OptionsError> {
+    pub(crate) fn files(&self, tls: &Tls) -> Result<Option<HttpsFiles<'_>>, OptionsError> {
         match (&self.https_cert, &self.https_key) {
             (Some(certificate), Some(key)) => Ok(Some(HttpsFiles::Own([certificate, key]))),
             (Some(_), None) | (None, Some(_)) => Err(OptionsError::HttpsFiles),

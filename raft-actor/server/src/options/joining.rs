@@ -8,19 +8,19 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 
 /// How a node joins a cluster that runs.
 #[derive(Debug, Clone, Default, Args)]
-pub struct JoinOptions {
+pub(crate) struct JoinOptions {
     /// Where the members listen for other nodes; this one may be among them. Keep it for the life of the node: with an
     /// empty --data-dir, the node waits for raftctl add, or for raftctl init if the cluster is new. With data, it just starts
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = parse_node_address)]
-    pub join: Option<Vec<String>>,
+    pub(crate) join: Option<Vec<String>>,
     /// Add nodes that wait with --join, without an operator: each becomes a voter when it has caught up. The leader's option
     /// counts, so give it to all members. Everybody who reaches --listen can then join: keep others out
     #[arg(long)]
-    pub auto: bool,
+    pub(crate) auto: bool,
     /// Let a node that waits with --join take the place of a voter that has been gone for this time, for example 30m.
     /// Like --auto, give it to all members, and keep others out
     #[arg(long, value_name = "TIME", value_parser = replace_after)]
-    pub replace_after: Option<Duration>,
+    pub(crate) replace_after: Option<Duration>,
 }
 
 /// Parses `--replace-after`. It has a minimum, because a restart must not cost a node its vote.

@@ -4,11 +4,11 @@ use std::str::FromStr;
 
 /// A label in the form `NAME=VALUE`. The node checks the lengths when it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Label {
+pub(crate) struct Label {
     /// The name of the label, before the `=`.
-    pub name: String,
+    pub(crate) name: String,
     /// The value of the label, after the `=`.
-    pub value: String,
+    pub(crate) value: String,
 }
 
 impl FromStr for Label {

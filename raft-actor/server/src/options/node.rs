@@ -9,8 +9,10 @@ use raft_transport::tcp::NodeAddress;
 
 use super::access::AccessOptions;
 use super::address::parse_listen_address;
+use super::builds::BuildOptions;
 use super::config_source::ConfigSourceOptions;
 use super::error::OptionsError;
+use super::host::HostOptions;
 use super::https::Https;
 use super::joining::{JoinOptions, Peer};
 use super::label::Label;
@@ -21,69 +23,81 @@ use crate::browsers::{CorsOptions, HttpPeer};
 
 /// Options of the command `node`.
 #[derive(Debug, Clone, Args)]
-pub struct Node {
+pub(crate) struct Node {
     /// Number of this node in the cluster; never give it to another node
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
-    pub id: u64,
+    pub(crate) id: u64,
     /// Name of the cluster, the same on all nodes
     #[arg(long, value_name = "NAME")]
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Directory for the data of this node
     #[arg(long, value_name = "DIR")]
-    pub data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Address on which this node listens for the other nodes
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
-    pub listen: SocketAddr,
+    pub(crate) listen: SocketAddr,
     /// Address on which this node listens for HTTP
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
-    pub http: SocketAddr,
+    pub(crate) http: SocketAddr,
     /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. Without --join,
     /// these nodes found a cluster whenever their directories are empty, and need the same list
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', num_args = 1..)]
-    pub peers: Vec<Peer>,
+    pub(crate) peers: Vec<Peer>,
     /// How a node joins a cluster that runs.
     #[command(flatten)]
-    pub joining: JoinOptions,
+    pub(crate) joining: JoinOptions,
     /// A label that raftctl members and GET /raft/status show for this node, such as zone=b; up to eight, with commas or with
     /// one --label for each
     #[arg(long = "label", value_name = "NAME=VALUE", value_delimiter = ',', num_args = 1..)]
-    pub labels: Vec<Label>,
+    pub(crate) labels: Vec<Label>,
     /// How soon this node starts an election, compared with the others: each step below 3 makes it wait one election
     /// timeout longer
     #[arg(long, default_value_t = 3, value_name = "0..3", value_parser = clap::value_parser!(u8).range(0..=3))]
-    pub election_priority: u8,
+    pub(crate) election_priority: u8,
     /// The election timeout and other times of the Raft protocol.
     #[command(flatten)]
-    pub timing: Timing,
+    pub(crate) timing: Timing,
     /// Take a snapshot after this many entries and delete the log before it; 0: only on request. Without this option, a
     /// node also waits until the log is four times as large as the last snapshot, and never for more than 1 GiB of log
     #[arg(long, default_value_t = SNAPSHOT_EVERY, value_name = "ENTRIES")]
-    pub snapshot_every: u64,
+    pub(crate) snapshot_every: u64,
     /// Where the page at / and raftctl record reach the nodes, if that is not their --http, for example behind a proxy: as
     /// 1=http://HOST:PORT,2=http://HOST:PORT or with one --http-peer for each
     #[arg(long = "http-peer", value_name = "ID=URL", value_delimiter = ',', num_args = 1..)]
-    pub http_peers: Vec<HttpPeer>,
+    pub(crate) http_peers: Vec<HttpPeer>,
     /// Let people stop, pause and cut off this node on its page, for demonstrations and tests
     #[arg(long)]
-    pub allow_chaos: bool,
+    pub(crate) allow_chaos: bool,
     /// TLS between the nodes.
     #[command(flatten)]
-    pub tls: Tls,
+    pub(crate) tls: Tls,
     /// The certificate for HTTPS.
     #[command(flatten)]
-    pub https: Https,
+    pub(crate) https: Https,
     /// Who may use the HTTP interface.
     #[command(flatten)]
-    pub access: AccessOptions,
+    pub(crate) access: AccessOptions,
     /// Which other pages may read the nodes.
     #[command(flatten)]
-    pub readers: CorsOptions,
+    pub(crate) readers: CorsOptions,
     /// Where the other options come from.
     #[command(flatten)]
-    pub source: ConfigSourceOptions,
+    pub(crate) source: ConfigSourceOptions,
     /// Print one JSON object per line
     #[arg(long)]
-    pub json: bool,
+    pub(crate) json: bool,
+    /// The options of a rollout.
+    #[command(flatten)]
+    pub(crate) builds: BuildOptions,
+    /// The options that tune or repair the node.
+    #[command(flatten)]
+    pub(crate) host: HostOptions,
+    /// The value of `--http`, which may have a host name.
+    #[arg(skip)]
+    pub(crate) http_as_typed: Option<String>,
+    /// The value of `--app`, if the program has that option.
+    #[arg(skip)]
+    pub(crate) app: Option<SocketAddr>,
 }
 
 impl Node {
@@ -91,7 +105,7 @@ impl Node {
     ///
     /// # Errors
     /// The error says what to change.
-    pub fn check(&self) -> Result<(), OptionsError> {
+    pub(crate) fn check(&self) -> Result<(), OptionsError> {
         self.timing.check()?;
         self.tls.files()?;
         self.https.files(&self.tls)?;
@@ -110,9 +124,7 @@ impl Node {
             if by_id.insert(*id, address).is_some() {
                 return Err(OptionsError::PeerTwice { id: *id });
             }
-            // The command line accepts only valid addresses. If a program has set an invalid one, compare it as text.
-            // The node refuses it when it starts.
-            let place = address.parse::<NodeAddress>().map_err(|_| address);
+            let place = address.parse::<NodeAddress>().expect("the parser of `Peer` accepts only valid addresses");
             if let Some(first) = by_address.insert(place, *id) {
                 return Err(OptionsError::AddressTwice { first, second: *id, address: address.clone() });
             }

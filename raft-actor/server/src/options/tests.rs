@@ -32,7 +32,7 @@ fn default_subcommand_is_dev() {
 #[test]
 fn help_shows_an_example() {
     for args in ["--help", "dev --help", "node --help"] {
-        let parser = command_line(Program::named("raft-kv"), &|option| option, |command| command);
+        let parser = command_line(Program::named("raft-kv"), &|option| option);
         let help = parser.try_get_matches_from(format!("raft-kv {args}").split_whitespace()).unwrap_err().to_string();
         assert!(help.contains("Example"), "{help}");
     }

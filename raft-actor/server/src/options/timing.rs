@@ -12,13 +12,13 @@ pub(super) const SNAPSHOT_EVERY: u64 = 100_000;
 
 /// Times of the protocol.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Timing {
+pub(crate) struct Timing {
     /// A follower that hears no leader for this long (up to twice as long, at random) starts an election
     #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = parse_milliseconds)]
-    pub election_timeout_ms: u64,
+    pub(crate) election_timeout_ms: u64,
     /// How often a leader sends a heartbeat
     #[arg(long, default_value_t = 100, value_name = "MS", value_parser = parse_milliseconds)]
-    pub heartbeat_ms: u64,
+    pub(crate) heartbeat_ms: u64,
     /// Start the cluster with lease reads, for clocks that are off by at most this
     /// percentage of the election timeout. Give all first members the same value. Below 10, reads may be stale while
     /// chrony adjusts a clock at its default maximum speed. Without this option, such reads ask a majority like all
@@ -31,7 +31,7 @@ pub struct Timing {
         default_missing_value = "10",
         value_parser = parse_drift_percent
     )]
-    pub lease_reads: Option<u8>,
+    pub(crate) lease_reads: Option<u8>,
     /// How long the cluster remembers a client that numbers its writes after its last write, for example 90s, 30m or 1h
     #[arg(
         long,
@@ -39,7 +39,7 @@ pub struct Timing {
         value_name = "TIME",
         value_parser = |text: &str| parse_time_within(text, "1ms", "49d")
     )]
-    pub session_ttl: Duration,
+    pub(crate) session_ttl: Duration,
 }
 
 /// Parses a number of milliseconds, or a time with a unit: `1000`, `1000ms`, `1s`.

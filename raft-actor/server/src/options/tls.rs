@@ -8,25 +8,25 @@ use super::error::OptionsError;
 
 /// The files for TLS between the nodes.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Tls {
+pub(crate) struct Tls {
     /// Encrypt the connections between the nodes, and accept only nodes and clients with a certificate of this CA. Needs
     /// --tls-cert and --tls-key; raftctl cert creates all three files
     #[arg(long, value_name = "FILE")]
-    pub tls_ca: Option<PathBuf>,
+    pub(crate) tls_ca: Option<PathBuf>,
     /// Certificate of this node. A changed file is used within a minute, without a restart
     #[arg(long, value_name = "FILE")]
-    pub tls_cert: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
     /// Private key of this node
     #[arg(long, value_name = "FILE")]
-    pub tls_key: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
     /// Which connections to use, with a certificate
     #[arg(long, value_name = "MODE", default_value = "require")]
-    pub tls_mode: TlsMode,
+    pub(crate) tls_mode: TlsMode,
 }
 
 /// Which connections a node with a certificate uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
-pub enum TlsMode {
+pub(crate) enum TlsMode {
     /// only encrypted ones
     #[default]
     Require,
@@ -39,7 +39,7 @@ impl Tls {
     ///
     /// # Errors
     /// If only some of the three TLS files are given.
-    pub fn files(&self) -> Result<Option<[&PathBuf; 3]>, OptionsError> {
+    pub(crate) fn files(&self) -> Result<Option<[&PathBuf; 3]>, OptionsError> {
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
             (Some(ca), Some(certificate), Some(key)) => Ok(Some([ca, certificate, key])),
             (None, None, None) => Ok(None),

@@ -14,7 +14,7 @@ use super::log_crate;
 
 /// Selects what is logged. The clones of a filter change together.
 #[derive(Debug, Clone)]
-pub struct LogFilter {
+pub(crate) struct LogFilter {
     targets: Handle<Targets, Registry>,
     levels: Arc<Mutex<LevelState>>,
     /// Notified when the log level is changed, so that the timer for a temporary level is set again.
@@ -32,19 +32,19 @@ struct LevelState {
 
 /// The log level that is in force now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogLevel {
+pub(crate) struct LogLevel {
     /// The level in the form of `RUST_LOG`.
-    pub level: String,
+    pub(crate) level: String,
     /// The log level that applies again when a temporary level ends.
-    pub usual: String,
+    pub(crate) usual: String,
     /// How long `level` remains in force, or `None` if there is no end.
-    pub left: Option<Duration>,
+    pub(crate) left: Option<Duration>,
 }
 
 /// The error for a text that is not a valid log level. Its message says which form is expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}; expected something like info or warn,raft_actor=debug")]
-pub struct LogLevelError {
+pub(crate) struct LogLevelError {
     reason: String,
 }
 
@@ -84,7 +84,7 @@ impl LogFilter {
     ///
     /// # Errors
     /// If `level` is not a valid log level. Nothing was changed.
-    pub fn set(&self, level: &str, time: Option<Duration>) -> Result<LogLevel, LogLevelError> {
+    pub(crate) fn set(&self, level: &str, time: Option<Duration>) -> Result<LogLevel, LogLevelError> {
         let level = level.trim();
         let targets = parse_level(level)?;
         let mut levels = self.lock_levels();
@@ -98,12 +98,12 @@ impl LogFilter {
     }
 
     /// Returns what is logged at present.
-    pub fn current_level(&self) -> LogLevel {
+    pub(crate) fn current_level(&self) -> LogLevel {
         self.lock_levels().current_level()
     }
 
     /// Restores the usual log level whenever a temporary level ends. Run this once, as long as the program runs.
-    pub async fn expire_temporary_levels(&self) -> Infallible {
+    pub(crate) async fn expire_temporary_levels(&self) -> Infallible {
         loop {
             match self.current_level().left {
                 Some(left) => {
@@ -176,19 +176,6 @@ fn parse_parts(level: &str, is_target: impl Fn(&str) -> bool) -> Result<Targets,
         return Err(LogLevelError { reason });
     }
     parts.join(",").parse().map_err(|error| LogLevelError { reason: format!("{level:?} cannot be read ({error})") })
-}
-
-#[doc(hidden)]
-impl LogFilter {
-    #[deprecated(note = "use `current_level`")]
-    pub fn present(&self) -> LogLevel {
-        self.current_level()
-    }
-
-    #[deprecated(note = "use `expire_temporary_levels`")]
-    pub async fn keep_times(&self) -> Infallible {
-        self.expire_temporary_levels().await
-    }
 }
 
 #[cfg(test)]

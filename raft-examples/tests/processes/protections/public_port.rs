@@ -68,30 +68,18 @@ fn each_port_checks_host_names_by_its_own_address() {
 #[test]
 fn port_that_cannot_be_served_stops_the_node_with_its_reason() {
     let site = Site::new();
+    let address = site.cluster.ports.app(0);
     for (kind, more, variable, code, reason) in [
         ("run", with_app(&site), None, 2, "call EmbeddedNode::serve"),
         ("serve", format!("--app {}", site.cluster.ports.http(0)), None, 1, "--app"),
-        ("serve", String::new(), Some("shop"), 2, "variable BOARD_APP: the port is missing"),
+        ("serve", String::new(), Some("shop"), 2, "variable BOARD_APP: invalid value 'shop'"),
+        ("run", String::new(), Some("shop"), 2, "variable BOARD_APP: invalid value 'shop'"),
+        ("run", String::new(), Some(address.as_str()), 2, "(given by: variable BOARD_APP)"),
     ] {
         let mut node = board(&site, kind, &more);
         node.variables.extend(variable.map(|value| ("BOARD_APP".into(), value.into())));
         node.restart();
         assert_eq!(node.exited().code(), Some(code), "{}", node.last_lines());
         assert!(node.last_lines().contains(reason), "{}", node.last_lines());
-    }
-}
-
-/// Such a program may have used these variables since an earlier release.
-#[test]
-fn program_with_its_own_server_keeps_its_variables() {
-    for is_address in [false, true] {
-        let site = Site::new();
-        let app = if is_address { site.cluster.ports.app(0) } else { "shop".to_owned() };
-        let mut node = board(&site, "run", "");
-        node.variables.extend([("BOARD_APP".into(), app), ("BOARD_HTTP_IDLE_TIMEOUT".into(), "none".into())]);
-        let mut node = node.serving();
-        assert_eq!(send(&site.client(), "GET", "/slow", "", &[]), "200 at last");
-        std::net::TcpListener::bind(site.cluster.ports.app(0)).expect("the node leaves the port to the program");
-        assert!(node.terminate().success());
     }
 }

@@ -88,7 +88,7 @@ fn run_service(args: Vec<std::ffi::OsString>) {
     runtime.block_on(server.run_config(config, (), Some(log.lines()))).expect("it runs until SIGTERM");
 }
 
-/// Starts the service. The kind `listener` uses only what the release 0.1.2 has.
+/// Starts the service. The kind `listener` accepts the connections of its port itself.
 fn start(site: &Site, kind: &str, more: &str) -> Process {
     let mut service = site.node(Program::test(SERVICE_TEST), more);
     service.set("--app", site.cluster.ports.app(0)).variables.insert(KIND_VARIABLE.into(), kind.into());
