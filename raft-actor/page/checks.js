@@ -29,7 +29,7 @@ export function createCheck(id, base, fetch, group) {
     if (!has_history) {
       const answer = await ask("metrics/history");
       series.get(null).seed((await read(answer, "json")) ?? {}, now());
-      // Other applications, and earlier builds of raft-kv, have no such route.
+      // Other applications have no such route.
       has_history = [200, 403, 404].includes(answer?.status) || (!answer && ready !== null);
     }
     const status = await read(await ask(group === null ? "status" : `status?group=${group}`), "json");

@@ -59,7 +59,7 @@ export function watchCluster(bases, fetch, { hasGroups, isHeard, onView }) {
     const options = { signal: AbortSignal.timeout(REQUEST_MS), cache: "no-store" };
     const answer = await fetch(`${base}cluster`, options).catch(() => null);
     const body = await answer?.json().catch(() => null);
-    // An older build, or a host whose groups are not shards. The browser hides its 404 from a page of another origin.
+    // A host whose groups are not shards. The browser hides its 404 from a page of another origin.
     const is_hidden = !answer && !options.signal.aborted && base.includes("://") && isHeard();
     if (!last && (answer?.status === 404 || is_hidden)) close();
     if (is_over) return null;

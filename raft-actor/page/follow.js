@@ -211,7 +211,13 @@ function begin(server, status, cluster) {
   }
 }
 
-/** The streams of earlier builds lack some of these fields. */
+/** Reads the JSON of an event. Nodes and recordings of 0.1.6 call a compaction "purged". */
+export function parseEvent(json) {
+  const event = JSON.parse(json);
+  return event?.event === "purged" ? { ...event, event: "compacted" } : event;
+}
+
+/** An event may lack some of these fields. */
 function describe(server, event) {
   for (const field of HOST_FIELDS) server[field] = event[field] ?? server[field] ?? null;
   // A node that allows mixed builds again leaves this field out.
@@ -320,7 +326,7 @@ const FOLLOWERS = {
       snapshot: to,
     });
   },
-  purged(server, { through_index }) {
+  compacted(server, { through_index }) {
     const term = termAt(server, through_index + 1);
     server.first_log_index = through_index + 1;
     server.log_terms = server.log_terms.filter((run) => run.index > through_index);

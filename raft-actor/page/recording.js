@@ -1,5 +1,7 @@
 // Reads a recording (docs/reference/EVENTS.md) from a file, piece by piece, and counts what is damaged.
 
+import { parseEvent } from "./follow.js";
+
 /** A longer file is opened in parts of this size, so that the memory of a tab is enough for any file. */
 const PART_BYTES = 110_000_000;
 /** A longer line is no event. */
@@ -70,7 +72,7 @@ const FIELDS = new Map(
     snapshot_installed: OF_SNAPSHOT,
     snapshot_sent: { ...OF_SNAPSHOT, to: isCount },
     log_reset: { ...OF_NODE, to: isPosition },
-    purged: { ...OF_NODE, through_index: isCount },
+    compacted: { ...OF_NODE, through_index: isCount },
     entries_lost: { ...OF_NODE, peer: isCount, acknowledged_index: isCount, holds_index: isCount },
     peer_unreachable: { ...OF_NODE, peer: isCount },
     stopped: OF_NODE,
@@ -134,7 +136,7 @@ function takeLine(line, tape, found) {
 
 function parse(line) {
   try {
-    return JSON.parse(line);
+    return parseEvent(line);
   } catch {
     return null;
   }

@@ -142,7 +142,7 @@ export const TELLERS = {
   snapshot_installed: ({ node, through }) =>
     said(MAIN, "§7", `${S(node)} goes on from the snapshot through entry ${through.index}.`),
   log_reset: ({ node, to }) => said(DETAIL, "§7", `The log of ${S(node)} now begins after entry ${to.index}.`),
-  purged: ({ through_index: index }) =>
+  compacted: ({ through_index: index }) =>
     ofAll(DETAIL, "§7", ["removes", "remove"], `the log through entry ${index}: the snapshot has it`, `${index}`),
 
   entries_lost: ({ node, peer, acknowledged_index, holds_index }) =>

@@ -1,7 +1,7 @@
 // Keeps a stream of events to each node of a cluster that runs, and lets each node be checked.
 
 import { createCheck } from "./checks.js";
-import { SILENT_US } from "./follow.js";
+import { parseEvent, SILENT_US } from "./follow.js";
 
 /** A node sends about this many events a second at most. It leaves out what is more, and says how things stand then. */
 const EVENTS_PER_SECOND = 200;
@@ -252,7 +252,7 @@ async function* eventsOf(body, onData) {
     onData();
     const lines = (rest + value).split("\n");
     rest = lines.pop();
-    for (const line of lines) if (line.startsWith("data: ")) yield JSON.parse(line.slice(6));
+    for (const line of lines) if (line.startsWith("data: ")) yield parseEvent(line.slice(6));
   }
 }
 

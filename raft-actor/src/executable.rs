@@ -89,7 +89,7 @@ fn read_hash(file: File) -> io::Result<u64> {
 pub(crate) struct Executable(u64);
 
 impl Executable {
-    /// The executable of a host that names none, because it runs 0.1.4 or an earlier release.
+    /// The executable of a host that names none, because it cannot read that file.
     const UNNAMED: Self = Self(u64::MAX);
 
     pub(crate) const fn new(hash: u64) -> Self {
@@ -118,7 +118,7 @@ impl PeerExecutables {
         self.others.get(&host).filter(|executable| *executable != Executable::UNNAMED).map(|executable| executable.0)
     }
 
-    /// Returns the executable of a host, if it is known to differ from this one's. A transport without credentials shows no difference.
+    /// Returns the executable of a host, if it is known to differ from this one's.
     pub(crate) fn other_than_own(&self, host: NodeId) -> Option<Executable> {
         self.unless_own(self.others.get(&host)?)
     }
@@ -128,9 +128,9 @@ impl PeerExecutables {
         (executable != self.own?).then_some(executable)
     }
 
-    /// Returns whether a host has connected without naming its executable, as version 0.1.4 and earlier ones do.
-    pub(crate) fn is_unnamed(&self, host: NodeId) -> bool {
-        self.own.is_some() && self.others.get(&host) == Some(Executable::UNNAMED)
+    /// Returns whether a host has been admitted since this one has started.
+    pub(crate) fn has_connected(&self, host: NodeId) -> bool {
+        self.others.get(&host).is_some()
     }
 
     /// Records what an admitted host has named. `members` returns the members of all groups, which are kept if there are too many hosts.

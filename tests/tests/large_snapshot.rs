@@ -118,7 +118,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     let leader = hosts.leader().await;
     let behind = leader % 3 + 1;
 
-    // Stop one follower while the others write and purge the entries that it would need.
+    // Stop one follower while the others write and compact the entries that it would need.
     hosts.stop(behind).await;
     let leads = hosts.host(leader).with_timeout(Duration::from_secs(600));
     WAIT.expect("the leader no longer keeps its log for the stopped follower", async || {
@@ -129,7 +129,7 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     .await;
     let applied = leads.write(mib).await.expect("an answer");
     let covered = leads.snapshot().await.expect("a large snapshot");
-    WAIT.expect("the log is purged", async || (leads.status().first_log_index > covered).then_some(())).await;
+    WAIT.expect("the log is compacted", async || (leads.status().first_log_index > covered).then_some(())).await;
     let term = hosts.host(leader).status().term;
 
     let before = take_peak_memory_mib();

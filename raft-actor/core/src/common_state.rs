@@ -492,12 +492,12 @@ impl CommonState {
     }
 
     /// Compacts the log up to and including `through`, if it is not compacted that far yet.
-    pub(crate) fn purge(&mut self, through: LogIndex, effects: &mut Effects) {
+    pub(crate) fn compact(&mut self, through: LogIndex, effects: &mut Effects) {
         let covered = self.compaction.snapshot_position().index;
-        assert!(through <= covered, "cannot purge {through}: the snapshot ends at {covered}");
+        assert!(through <= covered, "cannot compact {through}: the snapshot ends at {covered}");
         if through > self.log.base().index {
-            self.log.purge(through);
-            self.outbox.write_log(self.now, LogWrite::Purge { through }, effects);
+            self.log.compact(through);
+            self.outbox.write_log(self.now, LogWrite::Compact { through }, effects);
         }
     }
 

@@ -82,7 +82,7 @@ impl Compaction {
     /// the log grows by less than the size of the snapshot during the transfer. So the tail may be that much longer.
     pub(crate) fn keeps_for_transfer(&self, settings: &Settings, log: &Log, index: LogIndex) -> bool {
         let bytes_max = settings.log_tail_bytes_max.saturating_add(self.snapshot_bytes);
-        index >= log.purge_point_keeping(bytes_max, self.snapshot_position().index)
+        index >= log.compaction_point_keeping(bytes_max, self.snapshot_position().index)
     }
 
     /// Records that a snapshot was ordered.
@@ -115,7 +115,7 @@ impl Compaction {
 
 /// Returns the last index to remove from the log. If those entries are already compacted, there is nothing to do. The
 /// newest snapshot covers the log through `covered`. Active followers still need the entries after `needed_after`.
-pub(crate) fn purge_through(
+pub(crate) fn compact_through(
     log: &Log,
     settings: &Settings,
     covered: LogIndex,
@@ -125,7 +125,7 @@ pub(crate) fn purge_through(
     let wanted = needed_after.map_or(behind_tail, |needed| behind_tail.min(needed));
     // The byte limit holds even if a follower still needs older entries, so that the log cannot fill memory and disk.
     // That follower receives the snapshot instead.
-    wanted.max(log.purge_point_keeping(settings.log_tail_bytes_max, covered)).min(covered)
+    wanted.max(log.compaction_point_keeping(settings.log_tail_bytes_max, covered)).min(covered)
 }
 
 #[cfg(test)]

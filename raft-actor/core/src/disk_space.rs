@@ -29,7 +29,7 @@
 use crate::common_state::CommonState;
 use crate::{Entries, LogIndex, SameTermRun, Term};
 
-/// How much space the storage of a member has for more entries; see [`LocalChange::DiskSpace`](crate::LocalChange::DiskSpace).
+/// How much space the storage of a member has for more entries; see [`DiskInput::Space`](crate::DiskInput::Space).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum DiskSpace {
     /// The storage has enough space, and the member works as usual.

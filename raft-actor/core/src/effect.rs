@@ -38,8 +38,8 @@ pub enum Effect {
         through: LogIndex,
     },
     /// Take a snapshot of the state machine in its current state and make it durable. Then report the result with
-    /// [`Input::SnapshotTaken`](crate::Input::SnapshotTaken) or
-    /// [`Input::SnapshotFailed`](crate::Input::SnapshotFailed). The state machine goes on applying entries meanwhile.
+    /// [`SnapshotInput::Taken`](crate::SnapshotInput::Taken) or
+    /// [`SnapshotInput::Failed`](crate::SnapshotInput::Failed). The state machine goes on applying entries meanwhile.
     TakeSnapshot,
     /// Send a peer the newest snapshot.
     SendSnapshot(SendSnapshotOrder),
@@ -47,7 +47,7 @@ pub enum Effect {
     ///
     /// 1. Rename its file to its final name, durably.
     /// 2. Let the state machine load it, after the entries that it was already told to apply.
-    /// 3. Report that with [`Input::SnapshotInstalled`](crate::Input::SnapshotInstalled).
+    /// 3. Report that with [`SnapshotInput::Installed`](crate::SnapshotInput::Installed).
     ///
     /// Until then, the core orders no other entries to be applied and no other installation. A member that cannot carry
     /// this out has to stop.
@@ -86,7 +86,7 @@ pub enum Effect {
         /// Whether the leadership was transferred, or why it was not.
         outcome: TransferOutcome,
     },
-    /// Answers [`Input::Read`](crate::Input::Read) and [`Input::ReadByLease`](crate::Input::ReadByLease): serve the
+    /// Answers [`Input::Read`](crate::Input::Read) and [`ReadKind::ByLease`](crate::ReadKind::ByLease): serve the
     /// read as soon as the state machine has applied `index`.
     ReadReady {
         /// The id of the read.
@@ -94,7 +94,7 @@ pub enum Effect {
         /// The read index: the last entry that the read must see.
         index: LogIndex,
     },
-    /// Answers [`Input::Read`](crate::Input::Read) and [`Input::ReadByLease`](crate::Input::ReadByLease): this member
+    /// Answers [`Input::Read`](crate::Input::Read) and [`ReadKind::ByLease`](crate::ReadKind::ByLease): this member
     /// cannot confirm the read. Nothing was read.
     ReadRefused {
         /// The id of the read.
@@ -136,7 +136,7 @@ pub enum LogWrite {
         to: LogPosition,
     },
     /// Remove the oldest entries, up to and including the index `through`. A durable snapshot covers them.
-    Purge {
+    Compact {
         /// The last index to remove.
         through: LogIndex,
     },
@@ -190,7 +190,7 @@ pub struct SendEntriesOrder {
 ///
 /// - The peer acknowledges the log through the end of the snapshot
 ///   ([`AppendOutcome::Matched`](crate::AppendOutcome::Matched), in reply to any message).
-/// - The node reports [`Input::Unreachable`](crate::Input::Unreachable).
+/// - The node reports [`PeerInput::Unreachable`](crate::PeerInput::Unreachable).
 ///
 /// The receiver's node passes `term` and `round` to its core in [`InstallSnapshot`](crate::InstallSnapshot).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 ///
 /// Programs match all variants of [`Message`](crate::Message), so that enum cannot grow. The follower's node gets a notice
 /// from [`Raft::notice_for`](crate::Raft::notice_for), and the leader's node passes it on as
-/// [`LocalChange::FollowerNotice`](crate::LocalChange::FollowerNotice). A notice may be lost, late or repeated. Safety does
+/// [`PeerInput::FollowerNotice`](crate::PeerInput::FollowerNotice). A notice may be lost, late or repeated. Safety does
 /// not depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]

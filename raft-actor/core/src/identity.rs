@@ -32,8 +32,8 @@
 //! - The sender of a reply has compared the foundings for the request. A PreVote needs no comparison: it changes nothing.
 //! - A member without entries gets the founding of the first entries that it stores.
 //!
-//! A build that sends no introductions cannot be checked. Its host names its founder's disk
-//! ([`LocalChange::DiskBound`](crate::LocalChange::DiskBound)), and its founding is taken on trust.
+//! An old identity file may name a founder's disk, which then counts like one that has introduced itself
+//! ([`IdentityInput::DiskBound`](crate::IdentityInput::DiskBound)).
 
 mod founding;
 mod introduction;
@@ -63,7 +63,7 @@ pub struct IntroductionRules {
     /// If they are a majority of the voters in the first entry, the first election does not wait for the other voters.
     pub expected_founders: BTreeSet<NodeId>,
     /// Set if the group may exist on other nodes than its founders. It is then founded only once the driver of one founder has
-    /// reported [`LocalChange::GroupIsNew`](crate::LocalChange::GroupIsNew).
+    /// reported [`IdentityInput::GroupIsNew`](crate::IdentityInput::GroupIsNew).
     pub searches_group: bool,
 }
 
@@ -87,8 +87,6 @@ struct KnownPeer {
     disk: Option<DirectoryId>,
     /// The disk that has its vote as long as no configuration records one.
     founder: Option<DirectoryId>,
-    /// The disk on which it runs a build without introductions.
-    earlier_build: Option<DirectoryId>,
     /// The last introduction from `disk`. The next two fields follow from it.
     introduction: Option<Box<Introduction>>,
     founding: FoundingMatch,
@@ -96,16 +94,6 @@ struct KnownPeer {
 }
 
 impl KnownPeer {
-    fn runs_earlier_build(&self) -> bool {
-        self.earlier_build.is_some() && self.earlier_build == self.disk
-    }
-
-    /// The present disk can now say for itself whether it is the founder.
-    fn end_earlier_build(&mut self) {
-        self.earlier_build = None;
-        self.founder = self.founder.filter(|bound| self.disk != Some(*bound));
-    }
-
     fn forget_introduction(&mut self) {
         self.introduction = None;
         self.founding = FoundingMatch::Unknown;
@@ -216,7 +204,6 @@ impl Identities {
                 Err(SenderObjection::NeedsIntroduction)
             }
             Some(peer) if peer.founding == FoundingMatch::Same && peer.campaigned_in == campaigned_in => Ok(()),
-            Some(peer) if peer.runs_earlier_build() => Ok(()),
             _ if campaigned_in.is_none() || self.origin == LogOrigin::Blank => Ok(()),
             _ => Err(SenderObjection::NeedsIntroduction),
         }
@@ -228,7 +215,7 @@ impl Identities {
             return Ok(());
         }
         let shows = |proof: &dyn Fn(&KnownPeer) -> bool| match self.peer(from) {
-            Some(peer) if peer.runs_earlier_build() || proof(peer) => Ok(()),
+            Some(peer) if proof(peer) => Ok(()),
             Some(_) | None => Err(SenderObjection::NeedsIntroduction),
         };
         // The term of a reply from another founding would end the wait for the other founders.
@@ -297,10 +284,9 @@ impl Identities {
 
     fn peer_mut(&mut self, id: NodeId) -> &mut KnownPeer {
         let at = self.peers.binary_search_by_key(&id, |peer| peer.id).unwrap_or_else(|at| {
-            let (disk, founder, earlier_build, introduction, campaigned_in) = Default::default();
+            let (disk, founder, introduction, campaigned_in) = Default::default();
             let founding = FoundingMatch::Unknown;
-            self.peers
-                .insert(at, KnownPeer { id, disk, founder, earlier_build, introduction, founding, campaigned_in });
+            self.peers.insert(at, KnownPeer { id, disk, founder, introduction, founding, campaigned_in });
             at
         });
         &mut self.peers[at]
@@ -322,18 +308,6 @@ impl Identities {
         let founder = &mut self.peer_mut(id).founder;
         if !keeps_first || founder.is_none() {
             *founder = Some(disk);
-        }
-    }
-
-    /// Notes whether the present disk of `id` runs a build with introductions.
-    pub(crate) fn set_build(&mut self, id: NodeId, sends_introductions: bool) {
-        let peer = self.peer_mut(id);
-        // A transport without credentials reports an earlier build at each handshake. A foreign member stays foreign.
-        if !sends_introductions && peer.founding != FoundingMatch::Other {
-            peer.earlier_build = peer.disk;
-            peer.forget_introduction();
-        } else if peer.runs_earlier_build() {
-            peer.end_earlier_build();
         }
     }
 
@@ -360,17 +334,14 @@ impl Identities {
         is_complete
     }
 
-    /// Returns `latest` with the records that it lacks, if any: those of founders, and the name of the founding, which a leader
-    /// with an earlier build drops.
+    /// Returns `latest` with the records that it lacks, if any: those of founders, and the name of the founding, which a log
+    /// may have lost under a leader that knew no foundings.
     pub(crate) fn with_missing_records(&self, latest: &Configuration) -> Option<Configuration> {
         if !self.uses_introductions {
             return None;
         }
         let mut next = latest.clone();
         self.record(&mut next);
-        // The host only assumes which disk of an earlier build is the founder. The disk itself says so after its upgrade.
-        let is_assumed = |id| self.peer(id).is_some_and(|peer| peer.earlier_build.is_some());
-        next.directories.retain(|id, _| latest.directories.contains_key(id) || !is_assumed(*id));
         if let LogOrigin::Named(name, notes) = &self.origin
             && next.founding().next().is_none()
         {

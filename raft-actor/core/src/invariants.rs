@@ -236,7 +236,7 @@ fn check_effects(now: &InvariantState, effects: &[Effect]) -> Result<(), String>
             Effect::Apply { through } => {
                 ensure!(*through <= now.commit.index && *through <= now.durable, effect, now);
             }
-            Effect::Persist { log: Some(LogWrite::Purge { through }), .. } => {
+            Effect::Persist { log: Some(LogWrite::Compact { through }), .. } => {
                 // Only entries that a snapshot covers are compacted.
                 ensure!(*through <= now.snapshot.index && *through == now.base.index, effect, now);
             }

@@ -67,7 +67,7 @@ pub enum TransferRefusal {
     },
 }
 
-/// How well a voter would lead; see [`LocalChange::Successor`](crate::LocalChange::Successor).
+/// How well a voter would lead; see [`LeaderInput::Successor`](crate::LeaderInput::Successor).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum SuccessorRank {

@@ -15,7 +15,7 @@
 //! - A member keeps its promise in every term that it enters meanwhile. It neither votes for another candidate nor
 //!   campaigns itself (`CommonState::withholds_vote`).
 //! - Quiescence does not end the promise, and neither do reports about the leader's host
-//!   ([`HostSilent`](crate::Input::HostSilent), [`HungUp`](crate::Input::HungUp)). A quiescent leader receives no
+//!   ([`HostSilent`](crate::PeerInput::HostSilent), [`HungUp`](crate::PeerInput::PeerProcessEnded)). A quiescent leader receives no
 //!   echoes, so its lease expires as if it were isolated (`role/leader/quiescence`).
 //! - A restarted member does not know when it last heard a leader, so it acts as if it had heard one just then.
 //! - A member learns the promise from the configuration in its log. So a leader counts only members that durably hold

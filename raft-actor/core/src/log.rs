@@ -170,21 +170,21 @@ impl Log {
     ///
     /// # Panics
     /// If the log ends before `through`.
-    pub fn purge(&mut self, through: LogIndex) {
+    pub fn compact(&mut self, through: LogIndex) {
         if through <= self.base.index {
             return;
         }
         let Some(term) = self.term_at(through) else {
-            panic!("cannot purge through {through}: the log ends at {}", self.last());
+            panic!("cannot compact through {through}: the log ends at {}", self.last());
         };
         let base = LogPosition::new(term, through);
         let configured_at = self.configurations.range(..=through).next_back().map(|(index, _)| *index);
         let configured_at = configured_at.expect("the log always knows the configuration at its base");
         self.base_configured_at = self.position_of_configuration(configured_at);
         self.configurations = self.configurations.split_off(&configured_at);
-        let purged_bytes = self.bytes_through(through);
+        let compacted_bytes = self.bytes_through(through);
         self.sums_bytes.drain(..self.entries_through(through));
-        self.sums_bytes.iter_mut().for_each(|sum_bytes| *sum_bytes -= purged_bytes);
+        self.sums_bytes.iter_mut().for_each(|sum_bytes| *sum_bytes -= compacted_bytes);
         // If the next entry has the same term as the last compacted one, the log's entries of that term now begin with it.
         let goes_on = self.runs.partition_point(|run| run.index <= through.next());
         self.runs.drain(..goes_on.saturating_sub(1));
@@ -200,7 +200,7 @@ impl Log {
 
     /// Returns how far to compact the log so that the remaining entries up to `through` take at most `bytes_max` bytes:
     /// the lowest such index, but at least the base.
-    pub(crate) fn purge_point_keeping(&self, bytes_max: u64, through: LogIndex) -> LogIndex {
+    pub(crate) fn compaction_point_keeping(&self, bytes_max: u64, through: LogIndex) -> LogIndex {
         let end_bytes = self.bytes_through(through);
         let too_early = self.sums_bytes.partition_point(|sum_bytes| end_bytes.saturating_sub(*sum_bytes) > bytes_max);
         let is_all = end_bytes <= bytes_max;
@@ -327,7 +327,7 @@ impl Log {
         self.bytes_through(through).saturating_sub(self.bytes_through(after))
     }
 
-    /// Returns the total size in bytes of the unpurged entries up to and including `index`.
+    /// Returns the total size in bytes of the uncompacted entries up to and including `index`.
     fn bytes_through(&self, index: LogIndex) -> u64 {
         let entries = self.entries_through(index);
         entries.checked_sub(1).and_then(|at| self.sums_bytes.get(at)).copied().unwrap_or(0)

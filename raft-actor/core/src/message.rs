@@ -82,7 +82,7 @@ pub struct AppendEntries {
     /// The number of this message, called its round. The reply repeats it.
     pub round: Round,
     /// Set only in a heartbeat, when the group is idle. A receiver whose log is durable and committed through `prev`
-    /// becomes quiescent: it expects no further heartbeats until its node [reports](crate::Input::HostSilent) that the
+    /// becomes quiescent: it expects no further heartbeats until its node [reports](crate::PeerInput::HostSilent) that the
     /// leader's host is silent.
     #[serde(default)]
     pub rest: bool,

@@ -108,7 +108,7 @@ fn write(hard_state: Option<HardState>, log: Option<&LogWrite>) -> String {
         Some(LogWrite::Append(entries)) => words.push(format!("append {}", format_positions(entries))),
         Some(LogWrite::Replace(entries)) => words.push(format!("replace {}", format_positions(entries))),
         Some(LogWrite::Reset { to }) => words.push(format!("reset to {to}")),
-        Some(LogWrite::Purge { through }) => words.push(format!("purge through {through}")),
+        Some(LogWrite::Compact { through }) => words.push(format!("compact through {through}")),
     }
     words.join(" ")
 }

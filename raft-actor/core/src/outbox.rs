@@ -168,7 +168,7 @@ impl PeerOutbox {
                 self.held.retain(|held| !matches!(held.message, Message::AppendEntriesReply(_)));
                 to.index
             }
-            LogWrite::Purge { .. } => self.durable_index_after_pending(),
+            LogWrite::Compact { .. } => self.durable_index_after_pending(),
         };
         self.submit_write(now, through, Some(write), effects);
     }

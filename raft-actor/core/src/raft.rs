@@ -5,16 +5,15 @@ use crate::common_state::CommonState;
 use crate::invariants::{self, InvariantState};
 use crate::role::{Candidate, Follower, Leader, RoleState, Transition};
 use crate::{
-    AppendOutcome, DirectoryId, Effect, Effects, HardState, IgnoreReason, Input, Log, LogIndex, MembershipRefusal,
-    Message, NodeId, PreVote, PreVoteReply, ProposalOutcome, RequestVote, RequestVoteReply, Role, Settings,
-    SnapshotMeta, Term, Time, TransferOutcome, TransferRefusal, election,
+    AppendOutcome, DirectoryId, Effect, Effects, HardState, IgnoreReason, Input, Log, LogIndex, Message, NodeId,
+    RequestVoteReply, Role, Settings, SnapshotMeta, Term, Time,
 };
 
 mod accessors;
 mod disk_space;
 mod follower_notices;
+mod inputs;
 mod introductions;
-mod local_changes;
 mod precedences;
 mod presence_check;
 mod snapshots;
@@ -67,7 +66,7 @@ pub struct StartState {
     /// The last index that the snapshot or the state machine itself durably covers, whichever is larger. The commit
     /// index starts here.
     pub applied: LogIndex,
-    /// Whether this member may vote and campaign. Otherwise it waits for [`Input::SuffrageGranted`].
+    /// Whether this member may vote and campaign. Otherwise it waits for [`IdentityInput::MayVote`].
     pub suffrage: bool,
     /// The id of the data directory that this state was read from. With `None`, this member does not record which disk
     /// each voter has.
@@ -98,8 +97,8 @@ impl Raft {
         raft
     }
 
-    /// Processes one input, and appends the resulting effects to `effects`. The state changes only in such steps:
-    /// here, and in [`step_local`](Self::step_local). A step never fails and never blocks, and the same inputs with the
+    /// Processes one input, and appends the resulting effects to `effects`. The state changes only in such steps.
+    /// A step never fails and never blocks, and the same inputs with the
     /// same seed give the same effects.
     ///
     /// The caller must read `now` after it took the input from its queue, not before. If `now` is earlier than in the
@@ -161,171 +160,6 @@ impl Raft {
             }
             RoleState::Leader(leader) => leader.deadline(&self.common).min(transfer_until),
         }
-    }
-
-    /// Returns whether this input wakes a quiescent group. AppendEntries, snapshots and replies to them are handled by
-    /// the roles, and an unreachable follower matters only to the leader.
-    fn is_woken_by(&self, input: &Input) -> bool {
-        match input {
-            Input::Received { from, message } => match message {
-                Message::AppendEntries(_) | Message::InstallSnapshot(_) | Message::AppendEntriesReply(_) => false,
-                // A removed server that missed its removal may ask for votes for ever, and the leader may not see those
-                // requests. So only a member wakes the group, or a server that could be elected.
-                Message::PreVote(PreVote { last, .. }) | Message::RequestVote(RequestVote { last, .. }) => {
-                    self.log().configuration().is_member(*from) || election::is_up_to_date(*last, self.log().last())
-                }
-                // A quiescent member does not ask for votes, so these replies answer an old request. They matter only
-                // if they carry a later term. If any other reply woke a follower, it would wait for its leader, which
-                // stays quiescent, and then campaign.
-                Message::PreVoteReply(PreVoteReply { term, granted }) => !granted && *term > self.term(),
-                Message::RequestVoteReply(RequestVoteReply { term, .. }) => *term > self.term(),
-                Message::TimeoutNow(_) => true,
-            },
-            Input::Propose { .. }
-            | Input::Read { .. }
-            | Input::ReadByLease { .. }
-            | Input::ChangeMembership { .. }
-            | Input::TransferLeadership { .. }
-            | Input::Stirred => true,
-            Input::Unreachable(peer) | Input::HungUp(peer) => {
-                self.leader().is_some_and(|leader| leader == self.id() || leader == *peer)
-            }
-            Input::Deadline
-            | Input::Committed { .. }
-            | Input::Persisted(_)
-            | Input::Applied(_)
-            | Input::TakeSnapshot
-            | Input::SnapshotLost
-            | Input::SnapshotTaken(_)
-            | Input::SnapshotFailed
-            | Input::SnapshotInstalled(_)
-            | Input::Met { .. }
-            | Input::HostSilent(_)
-            | Input::SuffrageGranted => false,
-        }
-    }
-
-    /// Processes one input. An error means that this member's own node has reported something impossible.
-    #[inline]
-    fn handle_input(&mut self, input: Input, effects: &mut Effects) -> Result<(), String> {
-        if self.is_woken_by(&input) {
-            self.role.wake(&mut self.common);
-        }
-        let common = &mut self.common;
-        match input {
-            Input::Deadline => {
-                common.expire_transfer(effects);
-                common.note_pending_vote();
-                let transition = match &mut self.role {
-                    RoleState::Follower(follower) => follower.on_deadline(common, effects).into(),
-                    RoleState::Candidate(candidate) => candidate.on_deadline(common).into(),
-                    RoleState::Leader(leader) => leader.on_deadline(common, effects).into(),
-                };
-                self.change_role(transition, effects);
-            }
-            Input::Received { from, message } => self.receive(from, message, effects),
-            Input::Propose { id, commands } => match &mut self.role {
-                RoleState::Leader(leader) => leader.propose(common, id, commands, effects),
-                RoleState::Follower(_) | RoleState::Candidate(_) => {
-                    let outcome = ProposalOutcome::NotLeader { leader: self.leader() };
-                    effects.push(Effect::Proposed { id, outcome });
-                }
-            },
-            Input::ChangeMembership { id, membership } => match &mut self.role {
-                RoleState::Leader(leader) => leader.change_membership(common, id, membership, effects),
-                RoleState::Follower(_) | RoleState::Candidate(_) => {
-                    let refusal = MembershipRefusal::NotLeader { leader: self.leader() };
-                    effects.push(Effect::MembershipChange { id, outcome: Err(refusal) });
-                }
-            },
-            Input::TransferLeadership { id, to } => match &mut self.role {
-                RoleState::Leader(leader) => leader.transfer_leadership(common, id, to, effects),
-                RoleState::Follower(_) | RoleState::Candidate(_) => {
-                    let refusal = TransferRefusal::NotLeader { leader: self.leader() };
-                    effects.push(Effect::Transfer { id, outcome: TransferOutcome::Refused(refusal) });
-                }
-            },
-            Input::Read { id } => match &mut self.role {
-                RoleState::Leader(leader) => leader.read(common, id),
-                RoleState::Follower(_) | RoleState::Candidate(_) => {
-                    effects.push(Effect::ReadRefused { id, leader: self.leader() });
-                }
-            },
-            Input::ReadByLease { id } => match &mut self.role {
-                RoleState::Leader(leader) => leader.read_by_lease(common, id, effects),
-                RoleState::Follower(_) | RoleState::Candidate(_) => {
-                    effects.push(Effect::ReadRefused { id, leader: self.leader() });
-                }
-            },
-            Input::Committed { term, through } => match &self.role {
-                // Ignore the commit index of another term's leader, because its log may differ from this one (§5.3).
-                RoleState::Follower(_) if term == common.term() => common.note_leader_commit(through),
-                RoleState::Follower(_) | RoleState::Candidate(_) | RoleState::Leader(_) => {}
-            },
-            Input::Persisted(seq) => {
-                common.note_pending_vote();
-                let confirmed = common.outbox.confirm(seq, effects);
-                confirmed.map_err(|never| format!("storage confirmed {seq}, ordered was {}", never.ordered))?;
-                if let RoleState::Candidate(candidate) = &mut self.role {
-                    let transition = candidate.on_persisted(common).into();
-                    self.change_role(transition, effects);
-                }
-            }
-            Input::Applied(index) => {
-                if index > common.apply_ordered {
-                    return Err(format!("state machine applied {index}, ordered was {}", common.apply_ordered));
-                }
-                common.applied = common.applied.max(index);
-                self.take_snapshot_if_due(effects);
-            }
-            Input::TakeSnapshot => self.take_snapshot(effects),
-            Input::SnapshotLost => self.replace_snapshot(effects),
-            Input::SnapshotTaken(snapshot) => self.snapshot_taken(snapshot, effects)?,
-            Input::SnapshotFailed => common.compaction.snapshot_failed(common.applied),
-            Input::SnapshotInstalled(position) => self.snapshot_installed(position, effects)?,
-            Input::Unreachable(peer) => match &mut self.role {
-                RoleState::Leader(leader) => leader.on_peer_unreachable(peer),
-                // Only a leader sends entries, so this report is about an earlier leadership of this member.
-                RoleState::Follower(_) | RoleState::Candidate(_) => common.identities.forget_readiness(peer),
-            },
-            Input::HungUp(host) => match &mut self.role {
-                RoleState::Follower(follower) => {
-                    common.identities.forget_readiness(host);
-                    follower.on_peer_exit(host, common);
-                }
-                RoleState::Leader(leader) => leader.on_peer_unreachable(host),
-                // A candidate already asks for votes, so it does not matter that the process of a leader has ended.
-                RoleState::Candidate(_) => {}
-            },
-            Input::HostSilent(host) => match &mut self.role {
-                RoleState::Follower(follower) => follower.on_host_silent(host, common),
-                RoleState::Leader(leader) => leader.on_host_silent(host, common),
-                // A candidate is never quiescent.
-                RoleState::Candidate(_) => {}
-            },
-            Input::Stirred => self.stop_campaign_unless_applying(effects),
-            Input::Met { peer, directory } => {
-                common.precedences.on_peer_connected(peer);
-                if peer != common.id && common.identities.meet(peer, directory) {
-                    match &mut self.role {
-                        RoleState::Leader(leader) => leader.on_peer_disk_changed(peer),
-                        RoleState::Follower(_) if common.leader_of_term() == Some(peer) => {
-                            common.leave_leader_if_blank();
-                        }
-                        // Votes that the peer gave with its old disk stay valid.
-                        RoleState::Follower(_) | RoleState::Candidate(_) => {}
-                    }
-                }
-            }
-            Input::SuffrageGranted => {
-                if !common.suffrage {
-                    common.suffrage = true;
-                    common.election_timer.restart(common.now);
-                    common.expire_timer_if_only_voter();
-                }
-            }
-        }
-        Ok(())
     }
 
     fn receive(&mut self, from: NodeId, message: Message, effects: &mut Effects) {

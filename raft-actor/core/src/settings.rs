@@ -38,7 +38,7 @@ pub struct Settings {
     pub heartbeat_ms: u64,
     /// A group becomes quiescent when it has been idle for this time, in milliseconds, and all members are up to date. Its leader
     /// then sends no heartbeats. With 0, groups are never quiescent. Use this only with hosts that tell each other that they are
-    /// alive ([`Input::HostSilent`](crate::Input::HostSilent)). Prefer `quiesce_after` of the builders. A group with
+    /// alive ([`PeerInput::HostSilent`](crate::PeerInput::HostSilent)). Prefer `quiesce_after` of the builders. A group with
     /// `GroupOptions` ignores this field. Default: 0.
     pub rest_after_ms: u64,
     /// Maximum time between two heartbeats of a quiescent leader, in milliseconds. A follower stops being quiescent if it hears

@@ -65,7 +65,7 @@ mod tests {
         let mut log = Log::new(at(1, 3), configuration([1, 2, 3]));
         log.append(&entries(4, &[1, 2, 2, 3]));
         let need = |term, index| compare_snapshot(&log, LogIndex::new(5), at(term, index));
-        assert_eq!(need(1, 2), SnapshotComparison::Covered, "the entry is purged");
+        assert_eq!(need(1, 2), SnapshotComparison::Covered, "the entry is compacted");
         assert_eq!(need(1, 3), SnapshotComparison::Covered, "the snapshot ends at the base");
         assert_eq!(need(2, 5), SnapshotComparison::Covered, "the snapshot ends at the last committed entry");
         assert_eq!(need(2, 6), SnapshotComparison::Contained);

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use raft_actor_core::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Configuration, DesiredMembership, Entries, Entry, IgnoreReason,
-    Input, InstallSnapshot, LogIndex, LogPosition, Message, Payload, PreVote, PreVoteReply, ProposalId, ReadId,
-    RequestVote, RequestVoteReply, Role, Round, SnapshotMeta, TargetMembership, Term,
+    Input, InstallSnapshot, LogIndex, LogPosition, Message, Payload, PeerInput, PreVote, PreVoteReply, ProposalId,
+    ReadId, ReadKind, RequestVote, RequestVoteReply, Role, Round, SnapshotMeta, TargetMembership, Term,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -128,10 +128,14 @@ impl MessageForger {
             }
             0 => lone.deadline(),
             1 => lone.input(Input::Propose { id: ProposalId(number), commands: vec!["x".into()].into() }),
-            2 => lone.input(Input::Read { id: ReadId(number) }),
+            2 => lone.input(Input::Read { id: ReadId(number), kind: ReadKind::AskAll }),
             3 => {
                 let peer = support::node(self.rng.random_range(0..9));
-                lone.input(if self.rng.random_bool(0.5) { Input::HungUp(peer) } else { Input::Unreachable(peer) });
+                lone.input(if self.rng.random_bool(0.5) {
+                    Input::Peer(PeerInput::PeerProcessEnded(peer))
+                } else {
+                    Input::Peer(PeerInput::Unreachable(peer))
+                });
             }
             _ => lone.become_candidate(),
         }

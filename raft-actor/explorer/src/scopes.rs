@@ -4,7 +4,7 @@ mod builds;
 mod identities;
 mod surviving_state;
 
-use raft_actor_core::{DiskSpace, LocalChange};
+use raft_actor_core::{DiskInput, DiskSpace, Input, MachineInput, SnapshotInput};
 
 use crate::cluster::Budget::{
     Changes, Crashes, Damages, Heartbeats, LocalChanges, Reads, Rejoins, Snapshots, Transfers, Wipes, Writes,
@@ -354,7 +354,7 @@ const SURROUNDING_SCOPES: &[Scope] = &[
         subject: Subject::Cluster(Bounds {
             appends: 10,
             budgets: &[(LocalChanges, 1), (Heartbeats, 1), (Writes, 1)],
-            local_changes: &[LocalChange::CannotApply],
+            local_changes: &[Input::Machine(MachineInput::CannotApply)],
             ..RUNNING
         }),
     },
@@ -367,9 +367,9 @@ const SURROUNDING_SCOPES: &[Scope] = &[
             appends: 8,
             budgets: &[(LocalChanges, 2), (Heartbeats, 1), (Writes, 1)],
             local_changes: &[
-                LocalChange::DiskSpace(DiskSpace::Full),
-                LocalChange::DiskSpace(DiskSpace::Enough),
-                LocalChange::FullDiskAllowance(0),
+                Input::Disk(DiskInput::Space(DiskSpace::Full)),
+                Input::Disk(DiskInput::Space(DiskSpace::Enough)),
+                Input::Disk(DiskInput::FullDiskAllowance(0)),
             ],
             ..RUNNING
         }),
@@ -383,7 +383,10 @@ const SURROUNDING_SCOPES: &[Scope] = &[
             terms: 1,
             appends: 10,
             budgets: &[(LocalChanges, 1), (Snapshots, 1), (Heartbeats, 2), (Writes, 1)],
-            local_changes: &[LocalChange::LogTailLimit(Some(0)), LocalChange::PostponeSnapshots(u64::MAX)],
+            local_changes: &[
+                Input::Disk(DiskInput::LogTailLimit(Some(0))),
+                Input::Snapshot(SnapshotInput::Postpone(u64::MAX)),
+            ],
             ..RUNNING
         }),
     },

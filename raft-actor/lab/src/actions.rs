@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_actor_core::{Configuration, DesiredMembership, Input, NodeId, Role, Time};
+use raft_actor_core::{Configuration, DesiredMembership, Input, NodeId, Role, SnapshotInput, Time};
 use serde::Serialize;
 
 use crate::clients::CLIENTS_MAX;
@@ -234,7 +234,7 @@ impl Simulation {
             }
             Action::Snapshot { server } => {
                 let id = self.unpaused_server(*server)?;
-                self.deliver_input(id, Input::TakeSnapshot);
+                self.deliver_input(id, Input::Snapshot(SnapshotInput::Requested));
                 if self.core(id).is_some_and(|core| !core.is_taking_snapshot()) {
                     return Err(format!("S{id} has applied nothing since its last snapshot."));
                 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{
     AppendEntries, Effect, Effects, Input, InstallSnapshot, LogIndex, LogWrite, Message, NodeId, ProposalOutcome, Raft,
-    ReadId, Role, SendEntriesOrder, SendSnapshotOrder, TransferOutcome, TransferRefusal,
+    ReadId, Role, SendEntriesOrder, SendSnapshotOrder, SnapshotInput, TransferOutcome, TransferRefusal,
 };
 
 use crate::checker::SafetyChecker;
@@ -140,7 +140,7 @@ impl Server {
                 env.emit(core, EventKind::SnapshotStarted {});
                 match self.machine.snapshot() {
                     Some(snapshot) => self.saving = Some((self.snapshot_durable_at_us(env), Arc::new(snapshot))),
-                    None => waiting.push_back(Input::SnapshotFailed.into()),
+                    None => waiting.push_back(Input::Snapshot(SnapshotInput::Failed).into()),
                 }
             }
             Effect::SendSnapshot(order) => self.send_snapshot(core, order, env),
@@ -283,7 +283,7 @@ impl Server {
         let from = match write {
             Some(LogWrite::Replace(entries)) => entries.first_index(),
             Some(LogWrite::Reset { .. }) => Some(LogIndex::ZERO),
-            Some(LogWrite::Append(_) | LogWrite::Purge { .. }) | None => None,
+            Some(LogWrite::Append(_) | LogWrite::Compact { .. }) | None => None,
         };
         if let Some(from) = from {
             let lost = self.requests.entries.split_off(&from);

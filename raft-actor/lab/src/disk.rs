@@ -68,9 +68,9 @@ impl DiskImage {
                 self.base = *to;
                 self.entries = Vec::new();
             }
-            Some(LogWrite::Purge { through }) => {
-                let purged = self.offset_of(*through).min(self.entries.len());
-                self.base = self.entries.drain(..purged).next_back().map_or(self.base, |entry| entry.position);
+            Some(LogWrite::Compact { through }) => {
+                let compacted = self.offset_of(*through).min(self.entries.len());
+                self.base = self.entries.drain(..compacted).next_back().map_or(self.base, |entry| entry.position);
             }
         }
     }
@@ -193,10 +193,10 @@ mod tests {
     }
 
     #[test]
-    fn purge_drops_entries_and_keeps_indexes() {
+    fn compact_drops_entries_and_keeps_indexes() {
         let mut disk = Disk::with(DirectoryId(1), DiskImage::default());
         disk.write(WriteSeq::new(1), None, Some(LogWrite::Append(entries(1, &[1, 1, 2, 3]))));
-        disk.write(WriteSeq::new(2), None, Some(LogWrite::Purge { through: LogIndex::new(2) }));
+        disk.write(WriteSeq::new(2), None, Some(LogWrite::Compact { through: LogIndex::new(2) }));
         assert_eq!(disk.written().base, LogPosition::new(Term::new(1), LogIndex::new(2)));
         assert_eq!(disk.read(LogIndex::new(2), LogIndex::new(3)).len(), 1);
         assert_eq!(disk.read(LogIndex::new(3), LogIndex::new(9)).first_index(), Some(LogIndex::new(4)));

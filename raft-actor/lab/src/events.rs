@@ -113,7 +113,7 @@ pub(crate) enum EventKind {
     LogReset {
         to: LogPosition,
     },
-    Purged {
+    Compacted {
         through_index: LogIndex,
     },
     EntriesLost {
@@ -184,7 +184,7 @@ impl EventKind {
             Self::SnapshotSent { .. } => "snapshot_sent",
             Self::SnapshotInstalled { .. } => "snapshot_installed",
             Self::LogReset { .. } => "log_reset",
-            Self::Purged { .. } => "purged",
+            Self::Compacted { .. } => "compacted",
             Self::EntriesLost { .. } => "entries_lost",
             Self::PeerUnreachable { .. } => "peer_unreachable",
             Self::Stopped { .. } => "stopped",

@@ -9,7 +9,7 @@
 //! | ignoring candidates while a leader is alive (§6) | marks each RequestVote as one that the leader has asked for |
 //! | check-quorum (dissertation 6.2) | stops the clock of a leader that would step down, and repeats its last heartbeats |
 
-use raft_actor_core::{Effects, Input, Message, NodeId, PreVoteReply, Raft, Role, Time};
+use raft_actor_core::{Effects, IdentityInput, Input, Message, NodeId, PreVoteReply, Raft, Role, Time};
 
 /// Returns the reply that grants this message, if it is a PreVote.
 pub(crate) fn grant_pre_vote(to: NodeId, message: &Message) -> Option<Input> {
@@ -21,7 +21,11 @@ pub(crate) fn grant_pre_vote(to: NodeId, message: &Message) -> Option<Input> {
 /// Returns the input that introduces a peer with the disk that the configuration names. The core counts no reply of a
 /// peer that it has not met.
 pub(crate) fn meet(core: &Raft, peer: NodeId) -> Option<Input> {
-    core.log().configuration().directories.get(&peer).map(|directory| Input::Met { peer, directory: *directory })
+    core.log()
+        .configuration()
+        .directories
+        .get(&peer)
+        .map(|directory| Input::Identity(IdentityInput::Met { peer, directory: *directory }))
 }
 
 /// Returns whether this input is a reply of [`grant_pre_vote`], which no server has sent.

@@ -3,7 +3,10 @@
 //! Events at the same time have a fixed order: messages by number, then servers, then clients. So the events depend
 //! only on the run, and not on the steps in which time is advanced.
 
-use raft_actor_core::{Commands, Configuration, Input, NodeId, ProposalId, Raft, ReadId, Role, Term};
+use raft_actor_core::{
+    Commands, Configuration, IdentityInput, Input, NodeId, PeerInput, ProposalId, Raft, ReadId, ReadKind, Role,
+    SnapshotInput, Term,
+};
 
 use crate::checker::SafetyChecker;
 use crate::clients::{ClientAction, Clients, Reply, RequestId};
@@ -178,12 +181,12 @@ impl Simulation {
         } else if let Some((_, snapshot)) = server.saving.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let meta = snapshot.meta.clone();
             server.store_snapshot(snapshot);
-            self.deliver_input(id, Input::SnapshotTaken(meta));
+            self.deliver_input(id, Input::Snapshot(SnapshotInput::Taken(meta)));
         } else if let Some((_, snapshot)) = server.installing.take_if(|(ends_us, _)| is_running && is_due(*ends_us)) {
             let position = snapshot.meta.position;
             server.machine = snapshot.machine.clone();
             server.store_snapshot(snapshot);
-            self.deliver_input(id, Input::SnapshotInstalled(position));
+            self.deliver_input(id, Input::Snapshot(SnapshotInput::Installed(position)));
         } else if server.deadline_us().is_some_and(is_due) {
             let deadline = server.deadline(now_us);
             self.deliver_input(id, deadline);
@@ -242,7 +245,7 @@ impl Simulation {
     /// Tells a server that the snapshot it was sending has failed.
     fn fail_snapshot_send(&mut self, from: NodeId, to: NodeId) {
         if self.servers.get(&from).is_some_and(|server| server.sends_snapshot_to(to)) {
-            self.deliver_input(from, Input::Unreachable(to));
+            self.deliver_input(from, Input::Peer(PeerInput::Unreachable(to)));
         }
     }
 
@@ -271,7 +274,7 @@ impl Simulation {
         if let Some(server) = self.servers.get_mut(&to)
             && server.met.insert(from, directory) != Some(directory)
         {
-            self.deliver_input(to, Input::Met { peer: from, directory });
+            self.deliver_input(to, Input::Identity(IdentityInput::Met { peer: from, directory }));
         }
     }
 
@@ -298,7 +301,7 @@ impl Simulation {
             }
             Command::Get(key) => {
                 server.requests.at_core.insert(question, (request, key.clone()));
-                Input::Read { id: ReadId(question) }
+                Input::Read { id: ReadId(question), kind: ReadKind::AskAll }
             }
         };
         self.deliver_input(id, input);

@@ -36,7 +36,7 @@ export const snapshot = {
       seconds: 5,
       play(world) {
         world.send(4);
-        world.until({ event: "purged" }, 4);
+        world.until({ event: "compacted" }, 4);
       },
     },
     {

@@ -176,10 +176,6 @@ struct SwitchedInbound {
 }
 
 impl Inbound for SwitchedInbound {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
-        self.inbound.admit(hello)
-    }
-
     fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         self.inbound.admit_with(hello, credentials)
     }

@@ -80,7 +80,7 @@ pub enum Action {
     Apply(Position),
     /// The server takes or installs a snapshot through this entry.
     Snapshot(Position),
-    Purge(Index),
+    Compact(Index),
     /// Damage leaves the server with the log that ends with this entry.
     LoseEntries(Position),
     Answer(Read, Index),
@@ -214,9 +214,9 @@ impl Cluster {
                 server.snapshot = index;
                 server.lost.take_if(|lost| entry >= *lost);
             }
-            Action::Purge(index) => {
+            Action::Compact(index) => {
                 let is_covered = index <= self.server(me).snapshot;
-                require(is_covered, "purged_is_covered", "purge only what a snapshot covers (§7)")?;
+                require(is_covered, "compacted_is_covered", "compact only what a snapshot covers (§7)")?;
             }
             Action::LoseEntries(end) => {
                 let log = self.terms.values().find(|term| term.log.contains(end)).map(|term| term.log.through(end.1));

@@ -56,7 +56,7 @@ fn each_rule_forbids_its_mistake() {
         ("leaders_commit_first", vec![(2, Snapshot((2, 3)))]),
         ("applied_is_durable", vec![(3, Apply((2, 2)))]),
         ("snapshots_never_fall", vec![(2, Snapshot((2, 2))), (2, Snapshot((1, 1)))]),
-        ("purged_is_covered", vec![(2, Purge(2))]),
+        ("compacted_is_covered", vec![(2, Compact(2))]),
         ("reads_see_what_was_committed", vec![(1, Answer(led_by_1().cluster.read(2), 1))]),
     ];
     for (rule, steps) in mistakes {

@@ -1,15 +1,14 @@
 //! The carrier: one encoding for all messages between hosts that have no variant in [`Body`].
 //!
-//! Transports match all variants of `Body`, so that enum cannot grow. A [`Carried`] message travels in MessagePack, as the
+//! A new variant of `Body` would be a new kind of frame, which the last release refuses. A [`Carried`] message travels in MessagePack, as the
 //! first outcome of a reply with an id that no request has. Every transport passes such a reply. A build that does not know
-//! the carrier, or the variant, ignores it. The requests and answers of a client follow as further outcomes, so that their
+//! the variant ignores it. The requests and answers of a client follow as further outcomes, so that their
 //! bytes are not copied.
 //!
 //! A new message needs a variant here and a handler in the member. The names of variants and fields are on the wire, so they
 //! never change, and a new field needs a default. Put a large value into a `Box`, because all messages have the size of the
 //! largest one.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,13 +18,9 @@ use serde::{Deserialize, Serialize};
 use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, Standing};
 use crate::encoding::{decode_record, encode_to_bytes};
 use crate::executable::Executable;
-use crate::registry::Registry;
 
 /// The id of the reply that carries a message.
 pub(super) const CARRIER_ID: u64 = u64::MAX - 5;
-
-/// Maximum number of hosts in [`CarrierReaders`], except for members.
-const READERS_MAX: usize = 1 << 10;
 
 /// A message that travels in the carrier.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -266,29 +261,6 @@ impl Carried {
     }
 }
 
-/// The hosts that announced the carrier when they last connected. Any thread may use this.
-#[derive(Debug, Default)]
-pub(crate) struct CarrierReaders(Registry<NodeId, ()>);
-
-impl CarrierReaders {
-    /// Returns false for a host of 0.1.2 or earlier, for one that has not connected yet, and for all hosts if the transport
-    /// carries no credentials.
-    pub(crate) fn contains(&self, host: NodeId) -> bool {
-        self.0.get(&host).is_some()
-    }
-
-    /// Records what an admitted host has announced. After a rollback, a host no longer reads the carrier. `members` returns
-    /// the members of all groups, which are kept if there are too many hosts.
-    pub(crate) fn record(&self, host: NodeId, reads_carrier: bool, members: impl FnOnce() -> BTreeSet<NodeId>) {
-        self.0.make_space(READERS_MAX, members);
-        if reads_carrier {
-            self.0.insert(host, ());
-        } else {
-            self.0.remove(&host);
-        }
-    }
-}
-
 /// A duration as a `u32` of milliseconds, so that no received value can overflow a sum.
 mod short_millis {
     use std::time::Duration;
@@ -385,7 +357,7 @@ mod tests {
     #[test]
     fn messages_have_their_documented_bytes() {
         for (message, bytes) in samples() {
-            assert_eq!(PeerMessage::from(message.clone()).encode(|| true), carrier(bytes));
+            assert_eq!(PeerMessage::from(message.clone()).encode(), carrier(bytes));
             assert_eq!(PeerMessage::decode(carrier(bytes)), Some(message.into()));
         }
     }
@@ -412,17 +384,7 @@ mod tests {
         let samples: Vec<&[u8]> = samples().into_iter().map(|(_, bytes)| bytes).collect();
         for bytes in crate::fuzz::mutations(&samples) {
             let Some(message) = PeerMessage::decode(carrier(&bytes)) else { continue };
-            assert_eq!(PeerMessage::decode(message.clone().encode(|| true)), Some(message));
+            assert_eq!(PeerMessage::decode(message.clone().encode()), Some(message));
         }
-    }
-
-    #[test]
-    fn latest_announcement_counts_and_memory_is_bounded() {
-        let readers = CarrierReaders::default();
-        let member = NodeId::new(2);
-        (1..3_000).for_each(|host| readers.record(NodeId::new(host), true, || [member].into()));
-        assert!(readers.contains(member) && readers.0.len() <= READERS_MAX);
-        readers.record(member, false, BTreeSet::new);
-        assert!(!readers.contains(member), "it was rolled back");
     }
 }

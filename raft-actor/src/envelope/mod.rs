@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 mod carrier;
 pub mod codec;
-mod keep_alive;
 mod peer_message;
+mod pulse;
 pub(crate) mod purge;
 pub(crate) mod released_forms;
 pub(crate) mod repair;
@@ -20,11 +20,10 @@ mod snapshot;
 mod standing;
 
 pub(crate) use carrier::{
-    AnyOrderDigest, Carried, CarrierReaders, CommandDigest, ListOrder, MemberDigest, PeerAnswer, PeerQuestion,
-    SpeedReport,
+    AnyOrderDigest, Carried, CommandDigest, ListOrder, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport,
 };
-pub use keep_alive::Pulse;
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
+pub use pulse::Pulse;
 pub(crate) use released_forms::ID_COUNTER_BITS;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 pub(crate) use standing::{Standing, Trust};

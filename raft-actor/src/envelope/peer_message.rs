@@ -70,7 +70,7 @@ impl PeerMessage {
 
     /// Returns `None` for a message that is malformed or unknown, and for a pulse, which is a message between hosts.
     ///
-    /// The released forms are read from any peer, because it uses them until this host has connected to it.
+    /// The released forms are read from any peer, because 0.1.6 uses them until this host has connected to it.
     pub(crate) fn decode(body: Body) -> Option<Self> {
         Some(match body {
             Body::Raft(Message::AppendEntries(append)) => Self::Raft(CompactMessage::Append(append)),
@@ -85,21 +85,14 @@ impl PeerMessage {
         })
     }
 
-    /// `reads_carrier` returns whether the receiver has announced the carrier.
-    pub(crate) fn encode(self, reads_carrier: impl FnOnce() -> bool) -> Body {
+    pub(crate) fn encode(self) -> Body {
         match self {
             Self::Raft(message) => Body::Raft(message.into()),
             Self::Forward(forward) => Body::Forward(forward),
             Self::ForwardReply(reply) => Body::ForwardReply(reply),
             Self::SnapshotChunk(chunk) => Body::SnapshotChunk(chunk),
             Self::SnapshotReply(reply) => Body::SnapshotReply(reply),
-            Self::Carried(message) => {
-                if reads_carrier() {
-                    message.encode()
-                } else {
-                    released_forms::encode(message)
-                }
-            }
+            Self::Carried(message) => message.encode(),
         }
     }
 }

@@ -1,30 +1,25 @@
-//! The forms in which 0.1.2 and earlier releases send the messages that now travel in the [carrier](super::carrier).
+//! Reads the forms in which 0.1.6 sends the messages of the [carrier](super::carrier) to a peer that has not connected to it yet.
 //!
-//! A host sends them only to peers that have not announced the carrier. No form is ever added or changed.
+//! This release only sends the carrier, which 0.1.6 reads from any peer. So the reader can go with the support of 0.1.6.
 //!
 //! | message | travels as |
 //! |---|---|
 //! | a question | a request for the read index with a text, where real requests have no content |
 //! | an answer | the reply to that request. Its id is the asker's choice, and names the question |
 //! | a notice, which needs no answer | a reply with an id that no request has |
-//! | a follower's notice | a denied pre-vote in the leader's term |
 //! | the question whether a member can stop | a change of the membership with a text in place of the members |
 //! | a host's request as a client, and its reply | a request or a reply with the highest bit set in the id of the group |
 //!
-//! Numbers are little-endian. A build that does not know a question answers with a read index, or that it does not lead.
+//! Numbers are little-endian.
 
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
-use litemap::LiteMap;
-use raft_actor_core::{
-    ClockReading, FollowerNotice, GroupId, LogIndex, Message, NodeId, PreVoteReply, Raft, Role, Term,
-};
+use bytes::Buf;
+use raft_actor_core::{ClockReading, GroupId, LogIndex, Term};
 
 use super::{
     Body, Carried, Forward, ForwardKind, ForwardReply, MemberDigest, PeerAnswer, PeerMessage, PeerQuestion, SpeedReport,
 };
-use crate::clock::millis;
 
 /// The id of a reading of the log time. Without a reading, the reply asks the leader to record the time.
 const LOG_TIME_ID: u64 = u64::MAX;
@@ -45,7 +40,7 @@ const DIGEST_ANSWER: u64 = 5;
 /// The first byte of the answer to a removed member. The index of the configuration without that member follows.
 const REMOVED: u8 = 1;
 
-/// The first item of the question whether a member can stop. A build that does not know the question refuses it.
+/// The first item of the question whether a member can stop.
 const STOP: &[u8] = b"stop";
 
 /// The bit in the id of a group that marks the requests which a host sends as a client, and their replies.
@@ -55,16 +50,6 @@ pub(crate) fn has_client_bit(group: GroupId) -> bool {
     group.get() & CLIENT_BIT != 0
 }
 
-/// Encodes a host's request as a client, or the reply, for a peer that has not announced the carrier.
-pub(crate) fn encode_for_client(group: GroupId, message: Carried) -> (GroupId, Body) {
-    let marked = GroupId::new(group.get() | CLIENT_BIT);
-    match message {
-        Carried::ClientRequest(forward) => (marked, Body::Forward(forward)),
-        Carried::ClientReply(reply) => (marked, Body::ForwardReply(reply)),
-        other => (group, encode(other)),
-    }
-}
-
 /// Returns the group and the message that were sent with the client's bit, or `None` if no client sends such a body.
 pub(crate) fn decode_for_client(marked: GroupId, body: Body) -> Option<(GroupId, Carried)> {
     let group = GroupId::new(marked.get() & !CLIENT_BIT);
@@ -72,28 +57,6 @@ pub(crate) fn decode_for_client(marked: GroupId, body: Body) -> Option<(GroupId,
         Body::Forward(forward) => Some((group, Carried::ClientRequest(forward))),
         Body::ForwardReply(reply) => Some((group, Carried::ClientReply(reply))),
         Body::Raft(_) | Body::SnapshotChunk(_) | Body::SnapshotReply(_) | Body::Pulse(_) => None,
-    }
-}
-
-/// Finds the notices among the denied pre-votes that a leader gets from peers that have not announced the carrier.
-///
-/// The form does not say which notice it is, or whether it is a late answer. But a follower with a full disk repeats it for
-/// each AppendEntries, so its first denial can be ignored. The map has the term of each member's last denial.
-#[derive(Debug, Default)]
-pub(crate) struct DeniedPreVotes(LiteMap<NodeId, Term>);
-
-impl DeniedPreVotes {
-    pub(crate) fn decode(&mut self, raft: &Raft, from: NodeId, reply: &PreVoteReply) -> Option<FollowerNotice> {
-        if reply.granted || reply.term != raft.term() || raft.role() != Role::Leader {
-            return None;
-        }
-        self.0.retain(|peer, _| raft.log().configuration().is_member(*peer));
-        if raft.transfer_target() == Some(from) {
-            // The target may refuse a repeated TimeoutNow as well, so its next denial counts as a first one.
-            self.0.remove(&from);
-            return Some(FollowerNotice::CannotLead);
-        }
-        (self.0.insert(from, reply.term) == Some(reply.term)).then_some(FollowerNotice::DiskFull)
     }
 }
 
@@ -131,22 +94,6 @@ impl PeerQuestion {
 }
 
 impl PeerAnswer {
-    fn encode(self) -> Vec<Vec<u8>> {
-        match self {
-            // Builds that know no revisions read only the first outcome, and require it to have four bytes.
-            Self::Version { commands, revision, migrations } => {
-                [commands, revision].into_iter().chain(migrations).map(|n| n.to_le_bytes().to_vec()).collect()
-            }
-            Self::Membership { removed_at: None } | Self::SnapshotTurn { may_write: None } => vec![Vec::new()],
-            Self::Membership { removed_at: Some(index) } => vec![[&[REMOVED][..], &index.get().to_le_bytes()].concat()],
-            Self::SnapshotTurn { may_write: Some(may_write) } => vec![vec![may_write.into()]],
-            Self::CanApply(can_apply) => vec![if can_apply { b"yes".to_vec() } else { b"no".to_vec() }],
-            Self::Digest(MemberDigest::Pending) => vec![b"pending".to_vec()],
-            Self::Digest(MemberDigest::Missing) => vec![Vec::new()],
-            Self::Digest(MemberDigest::Ready { build, hash, .. }) => vec![[build, hash].map(u64::to_le_bytes).concat()],
-        }
-    }
-
     /// Returns `None` if the id of the reply belongs to no question.
     fn decode(reply: &ForwardReply) -> Option<Self> {
         let number = |at| outcome(reply, at).and_then(|bytes| bytes.try_into().ok()).map(u32::from_le_bytes);
@@ -214,42 +161,6 @@ pub(super) fn decode_reply(reply: ForwardReply) -> Option<PeerMessage> {
     }))
 }
 
-/// Encodes a message for a peer that has not announced the carrier.
-pub(super) fn encode(message: Carried) -> Body {
-    let reply = |id, outcomes: Vec<Vec<u8>>| {
-        let outcomes = outcomes.into_iter().map(|outcome| Ok(outcome.into())).collect();
-        Body::ForwardReply(ForwardReply { id, first: 0, outcomes })
-    };
-    let two_numbers = |numbers: [u64; 2]| vec![numbers.map(u64::to_le_bytes).concat()];
-    match message {
-        Carried::Question { id, question, timeout } => {
-            let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-            let requests = vec![Bytes::from_static(question.text())];
-            Body::Forward(Forward { id, timeout_ms, kind: ForwardKind::ReadIndex, term: None, requests })
-        }
-        Carried::Answer { id, answer } => reply(id, answer.encode()),
-        Carried::LogTime(reading) => {
-            reply(LOG_TIME_ID, two_numbers([millis(reading.time), reading.valid_through.get()]))
-        }
-        Carried::RecordLogTime => reply(LOG_TIME_ID, Vec::new()),
-        Carried::CommitNotice(term, through) => reply(COMMIT_NOTICE_ID, two_numbers([term.get(), through.get()])),
-        Carried::HasWaiters => reply(HAS_WAITERS_ID, Vec::new()),
-        Carried::Speed(SpeedReport { disk, machine, declines_for }) => {
-            let encode = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX).to_le_bytes();
-            reply(SPEED_ID, vec![[disk, machine, declines_for].map(encode).concat()])
-        }
-        Carried::FollowerNotice { term, notice: FollowerNotice::DiskFull | FollowerNotice::CannotLead } => {
-            Body::Raft(Message::PreVoteReply(PreVoteReply { term, granted: false }))
-        }
-        Carried::CanStop { id, timeout_ms, term, member } => {
-            let requests = vec![Bytes::from_static(STOP), Bytes::copy_from_slice(&member.get().to_le_bytes())];
-            Body::Forward(Forward { id, timeout_ms, kind: ForwardKind::Membership, term, requests })
-        }
-        // A later message has no released form. The peer reads it if it can, and ignores it otherwise.
-        later => later.encode(),
-    }
-}
-
 /// Returns the outcome at this position of a reply, unless it is missing or an error.
 fn outcome(reply: &ForwardReply, at: usize) -> Option<&[u8]> {
     reply.outcomes.get(at)?.as_deref().ok()
@@ -257,8 +168,10 @@ fn outcome(reply: &ForwardReply, at: usize) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use raft_actor_core::NodeId;
+
     use super::*;
-    use crate::envelope::ForwardError;
 
     fn reply(id: u64, outcomes: &[&[u8]]) -> Body {
         let outcomes = outcomes.iter().map(|outcome| Ok(Bytes::copy_from_slice(outcome))).collect();
@@ -271,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_have_their_released_bytes() {
+    fn released_bytes_are_read() {
         let five_and_nine: &[u8] = &[5, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
         let reading = ClockReading { time: Duration::from_millis(5), valid_through: LogIndex::new(9) };
         let notice = Carried::CommitNotice(Term::new(5), LogIndex::new(9));
@@ -311,7 +224,6 @@ mod tests {
             Body::Forward(Forward { id: 7, timeout_ms: 9, kind: ForwardKind::Membership, term, requests }),
         ));
         for (message, body) in forms {
-            assert_eq!(PeerMessage::from(message.clone()).encode(|| false), body);
             assert_eq!(PeerMessage::decode(body), Some(message.into()));
         }
     }
@@ -327,46 +239,19 @@ mod tests {
             (Carried::ClientRequest(forward.clone()), Body::Forward(forward)),
             (Carried::ClientReply(reply.clone()), Body::ForwardReply(reply)),
         ] {
-            assert_eq!(encode_for_client(group, message.clone()), (marked, body.clone()));
             assert_eq!(decode_for_client(marked, body), Some((group, message)));
         }
     }
 
-    /// Such a build answers that it does not lead, or takes the question for a request for the read index.
     #[test]
-    fn build_that_knows_no_question_gives_harmless_answer() {
-        for (question, answer) in [
-            (PeerQuestion::Version, PeerAnswer::Version { commands: 0, revision: 0, migrations: None }),
-            (PeerQuestion::Membership, PeerAnswer::Membership { removed_at: None }),
-            (PeerQuestion::SnapshotTurn, PeerAnswer::SnapshotTurn { may_write: None }),
-            (PeerQuestion::CanApply, PeerAnswer::CanApply(true)),
-        ] {
-            let id = question.id(7);
-            for outcome in [Err(ForwardError::NotLeader { leader: None }), Ok(Bytes::from_static(&[1; 16]))] {
-                let body = Body::ForwardReply(ForwardReply { id, first: 0, outcomes: vec![outcome] });
-                assert_eq!(PeerMessage::decode(body), Some(Carried::Answer { id, answer }.into()));
-            }
-        }
-    }
-
-    #[test]
-    fn version_without_revision_means_revision_0() {
-        let (message, body) = answer(
-            PeerQuestion::Version,
-            PeerAnswer::Version { commands: 3, revision: 0, migrations: None },
-            &[&[3, 0, 0, 0]],
-        );
-        assert_eq!(PeerMessage::decode(body), Some(message.into()));
-    }
-
-    #[test]
-    fn mutated_replies_are_refused_or_decode_the_same_again() {
+    fn mutated_replies_are_refused_or_keep_their_kind() {
         let questions = PeerQuestion::ALL.map(|question| question.id(7));
         let mut decoded = 0;
         for bytes in crate::fuzz::mutations(&[&[1, 7, 0, 0, 0, 0, 0, 0, 0], &[5; 16], &[3, 0, 0, 0], &[1]]) {
             for id in questions.into_iter().chain([LOG_TIME_ID, COMMIT_NOTICE_ID, HAS_WAITERS_ID, 7]) {
                 let Some(message) = PeerMessage::decode(reply(id, &[&bytes])) else { continue };
-                assert_eq!(PeerMessage::decode(message.clone().encode(|| false)), Some(message));
+                let is_reply = matches!(message, PeerMessage::ForwardReply(_));
+                assert_eq!(is_reply, id == 7, "{message:?}");
                 decoded += 1;
             }
         }

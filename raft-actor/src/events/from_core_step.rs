@@ -1,6 +1,9 @@
 //! Derives events from a step of the core.
 
-use raft_actor_core::{Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, Raft, Role, Time};
+use raft_actor_core::{
+    Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, PeerInput, Raft, Role, SnapshotInput,
+    Time,
+};
 
 use super::publisher::EventPublisher;
 use super::{ConfigurationSummary, EventKind};
@@ -20,8 +23,7 @@ type ConfigurationCommitState = (LogPosition, bool);
 
 impl EventPublisher {
     /// Records the state before a step. Must be called before each step. Returns `None` without listeners.
-    /// A change at the node itself has no `input`.
-    pub(crate) fn before(&self, raft: &Raft, input: Option<&Input>) -> Option<StateBeforeStep> {
+    pub(crate) fn before(&self, raft: &Raft, input: &Input) -> Option<StateBeforeStep> {
         self.has_listeners().then(|| StateBeforeStep::capture(raft, input))
     }
 
@@ -40,19 +42,19 @@ pub fn of_step(before: &Raft, input: &Input, at: Time, after: &Raft, effects: &[
     let node = after.id();
     let group = raft_actor_core::GroupId::new(1);
     let term = after.term();
-    let kinds = StateBeforeStep::capture(before, Some(input)).into_events(after, effects);
+    let kinds = StateBeforeStep::capture(before, input).into_events(after, effects);
     kinds.into_iter().map(|kind| super::Event { node, group, term, at, kind }).collect()
 }
 
 impl StateBeforeStep {
-    fn capture(raft: &Raft, input: Option<&Input>) -> Self {
+    fn capture(raft: &Raft, input: &Input) -> Self {
         Self {
             role: raft.role(),
             durable: raft.durable(),
             commit: raft.commit(),
             applied: raft.applied(),
             configured: configuration_state(raft),
-            input: input.and_then(|input| input_event(raft, input)),
+            input: input_event(raft, input),
         }
     }
 
@@ -92,26 +94,28 @@ fn input_event(raft: &Raft, input: &Input) -> Option<EventKind> {
         Input::Received { from, message } => {
             Some(EventKind::MessageReceived { from: *from, to: raft.id(), message: message.into() })
         }
-        Input::SnapshotTaken(meta) => Some(EventKind::SnapshotTaken { through: meta.position }),
-        Input::SnapshotFailed => Some(EventKind::SnapshotFailed {}),
-        Input::SnapshotInstalled(through) => Some(EventKind::SnapshotInstalled { through: *through }),
-        Input::Unreachable(peer) | Input::HungUp(peer) => Some(EventKind::PeerUnreachable { peer: *peer }),
+        Input::Snapshot(SnapshotInput::Taken(meta)) => Some(EventKind::SnapshotTaken { through: meta.position }),
+        Input::Snapshot(SnapshotInput::Failed) => Some(EventKind::SnapshotFailed {}),
+        Input::Snapshot(SnapshotInput::Installed(through)) => Some(EventKind::SnapshotInstalled { through: *through }),
+        Input::Peer(PeerInput::Unreachable(peer) | PeerInput::PeerProcessEnded(peer)) => {
+            Some(EventKind::PeerUnreachable { peer: *peer })
+        }
         // These inputs are not reported themselves. Events come from the effects that they cause.
         Input::Deadline
         | Input::Propose { .. }
         | Input::Read { .. }
-        | Input::ReadByLease { .. }
         | Input::ChangeMembership { .. }
         | Input::TransferLeadership { .. }
         | Input::Committed { .. }
         | Input::Persisted(_)
         | Input::Applied(_)
-        | Input::TakeSnapshot
-        | Input::SnapshotLost
-        | Input::HostSilent(_)
-        | Input::Stirred
-        | Input::Met { .. }
-        | Input::SuffrageGranted => None,
+        | Input::Woken
+        | Input::Snapshot(_)
+        | Input::Disk(_)
+        | Input::Machine(_)
+        | Input::Peer(_)
+        | Input::Identity(_)
+        | Input::Leader(_) => None,
     }
 }
 
@@ -161,7 +165,7 @@ fn push_write_events(write: &LogWrite, kinds: &mut Vec<EventKind>) {
             entries
         }
         LogWrite::Reset { to } => return kinds.push(EventKind::LogReset { to: *to }),
-        LogWrite::Purge { through } => return kinds.push(EventKind::Purged { through_index: *through }),
+        LogWrite::Compact { through } => return kinds.push(EventKind::Compacted { through_index: *through }),
     };
     if let (Some(first), Some(last)) = (entries.first_position(), entries.last_position()) {
         kinds.push(EventKind::Appended { first, last });

@@ -188,7 +188,7 @@ pub enum EventKind {
     },
     /// The log was compacted through this index, because a snapshot covers it.
     #[non_exhaustive]
-    Purged {
+    Compacted {
         /// The last entry that was compacted.
         through_index: LogIndex,
     },
@@ -270,7 +270,7 @@ impl Event {
             EventKind::SnapshotSent { .. } => "snapshot_sent",
             EventKind::SnapshotInstalled { .. } => "snapshot_installed",
             EventKind::LogReset { .. } => "log_reset",
-            EventKind::Purged { .. } => "purged",
+            EventKind::Compacted { .. } => "compacted",
             EventKind::EntriesLost { .. } => "entries_lost",
             EventKind::CannotApply { .. } => "cannot_apply",
             EventKind::PeerUnreachable { .. } => "peer_unreachable",

@@ -42,8 +42,7 @@ impl DeliveryHost for MemberHost {
     /// A halted member and a standby still forward writes, so their workers could claim messages. They leave those to the members that serve.
     fn until_responsible(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            let serves = |status: &super::Status| status.cannot_apply.is_none() && !status.is_standby();
-            while !serves(&self.member.status()) && self.member.stopped().now_or_never().is_none() {
+            while !self.member.status().serves() && self.member.stopped().now_or_never().is_none() {
                 self.clock.sleep(HALT_CHECK_INTERVAL).await;
             }
         })

@@ -315,6 +315,11 @@ impl Status {
         self.uncounted.iter().any(|member| member.node_id == self.node_id)
     }
 
+    /// Returns whether this member answers from its own state: it has no fault, and is no standby.
+    pub fn serves(&self) -> bool {
+        self.cannot_apply.is_none() && !self.is_standby()
+    }
+
     pub(crate) fn is_standby(&self) -> bool {
         self.builds.as_ref().is_some_and(|builds| builds.is_standby)
     }

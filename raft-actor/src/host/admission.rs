@@ -24,7 +24,7 @@ use crate::node::{MembersChanged, PeerIntroduced};
 use crate::transport::{
     ClusterIncarnationId, DirectoryId, Founding, FoundingWithPeers, Hello, MembershipClaims, Refusal,
 };
-use founding::{ClaimedLogHistory, FoundingEvidence, UNKNOWN};
+use founding::{ClaimedLogHistory, UNKNOWN};
 use other_disks::{GroupMembers, KnownDisks, PresentedDisk};
 
 pub(super) use founding_progress::SenderRole;
@@ -60,8 +60,6 @@ struct AdmittedHost {
     address: String,
     history: ClaimedLogHistory,
     configured: BTreeMap<GroupId, LogIndex>,
-    joining: BTreeSet<GroupId>,
-    sends_introductions: bool,
 }
 
 impl AdmittedHost {
@@ -134,9 +132,9 @@ impl AdmissionState {
         if self.groups.values().any(|members| members.directories.get(&node) == Some(&theirs.directory)) {
             peers.insert(node, theirs.directory);
         }
-        let evidence = FoundingEvidence::Full(FoundingWithPeers { founding: self.origin.founding.clone(), peers });
+        let ancestry = FoundingWithPeers { founding: self.origin.founding.clone(), peers };
         let ours =
-            ClaimedLogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, evidence };
+            ClaimedLogHistory { directory: self.identity.directory, incarnation: self.identity.incarnation, ancestry };
         founding::may_be_same_founding(&self.identity.cluster, &ours, node, theirs)
     }
 
@@ -201,20 +199,23 @@ impl AdmissionGate {
     }
 
     /// Decides whether another host may connect. On `Ok`, its directory is recorded on disk if it is a member.
-    /// `credentials` is `None` if the transport carries none. `answers` is the directory with which that node answers
-    /// this host at present.
+    /// `answers` is the directory with which that node answers this host at present.
     pub(crate) fn admit(
         &self,
         other: &Hello,
-        credentials: Option<&MembershipClaims>,
+        credentials: &MembershipClaims,
         answers: Option<DirectoryId>,
     ) -> (Result<(), Refusal>, GateActions) {
-        let mut state = self.state();
         let mut orders = GateActions::default();
-        let history = ClaimedLogHistory::of(other, credentials);
-        let verdict = if other.cluster != self.hello.cluster {
-            Err(Refusal::Cluster { ours: self.hello.cluster.clone() })
-        } else if !state.may_share_founding(other.node, &history) {
+        if other.cluster != self.hello.cluster {
+            return (Err(Refusal::Cluster { ours: self.hello.cluster.clone() }), orders);
+        }
+        // Such a host would send no introductions, so its messages would silently not count.
+        let Some(history) = ClaimedLogHistory::of(other, credentials).filter(|_| credentials.carrier) else {
+            return (Err(Refusal::TooOld), orders);
+        };
+        let mut state = self.state();
+        let verdict = if !state.may_share_founding(other.node, &history) {
             orders = state.on_membership_claim(
                 other.node,
                 founding::size_of_foreign_cluster_with_member(self.hello.node, &history),
@@ -222,23 +223,17 @@ impl AdmissionGate {
             Err(Refusal::Incarnation)
         } else if other.node == self.hello.node {
             Err(Refusal::Identity { node: other.node })
-        } else if credentials.is_some_and(|theirs| state.is_outdated_directory_copy(theirs)) {
+        } else if state.is_outdated_directory_copy(credentials) {
             orders = state.stop_permanently(other.node);
             Err(Refusal::Incarnation)
         } else {
-            let MembershipClaims { configured, joining, carrier, .. } = credentials.cloned().unwrap_or_default();
-            let admitted = AdmittedHost {
-                address: other.address.clone(),
-                history,
-                configured,
-                joining,
-                sends_introductions: carrier,
-            };
+            let configured = credentials.configured.clone();
+            let admitted = AdmittedHost { address: other.address.clone(), history, configured };
             self.admit_disk(&mut state, other.node, admitted, answers)
         };
         if verdict.is_ok() {
             orders = self.allow_voting_if_founders_met(&mut state);
-            let known_as = credentials.and_then(|theirs| theirs.ancestry.as_ref()?.peers.get(&self.hello.node));
+            let known_as = credentials.ancestry.as_ref().and_then(|theirs| theirs.peers.get(&self.hello.node));
             orders.update_groups |=
                 known_as.is_some_and(|disk| *disk != self.hello.directory) && state.note_earlier_disk();
         }
@@ -269,15 +264,13 @@ impl AdmissionGate {
         // Only the directories of members are remembered, because no other votes count. So a node with a wiped disk is
         // admitted once it was removed.
         let is_member = state.is_member(node) || self.may_be_unnamed_member(state, node);
-        let is_recorded = is_member && expected.is_none() && self.may_record_directory(state, node, &admitted.history);
-        let is_binding = is_recorded
-            && (!state.identity.confirmed
-                || (!is_known && !admitted.sends_introductions && state.disks().may_lack_record(node)));
+        let is_recorded = is_member && expected.is_none() && self.may_record_directory(state, &admitted.history);
+        let is_binding = is_recorded && !state.identity.confirmed;
         let record = |state: &mut AdmissionState| {
             if is_recorded {
                 state.set_peer_directory(node, directory);
             }
-            // This host has lost the record of its founding, because it has run an earlier build in between.
+            // This host has lost the record of its founding, because it has run a release without such records in between.
             if state.origin.founding == Founding::Unrecorded && *admitted.history.founding() != Founding::Pending {
                 state.origin.founding = admitted.history.founding().clone();
             }
@@ -373,8 +366,7 @@ impl AdmissionGate {
             let admitted = state.admitted.get(&member);
             let uncounted = admitted.filter(|peer| self.conflicting_disk(&state, member, peer.disk(), None).is_some());
             let is_wrong = uncounted.is_some_and(|peer| !self.takes_uncounted_disk(&state, member, peer.disk(), None));
-            let met =
-                admitted.filter(|peer| uncounted.is_none() && self.may_record_directory(&state, member, &peer.history));
+            let met = admitted.filter(|peer| uncounted.is_none() && self.may_record_directory(&state, &peer.history));
             match (met.map(|peer| peer.history.directory), directories.get(&member).copied()) {
                 (Some(met), Some(recorded)) if met == recorded => state.set_peer_directory(member, met),
                 (Some(disk), _) | (None, Some(disk)) => _ = state.identity.peers.entry(member).or_insert(disk),
@@ -450,14 +442,9 @@ impl AdmissionGate {
     /// Returns what a group has to know of a host, if that is admitted.
     pub(crate) fn peer_info(&self, group: GroupId, peer: NodeId) -> Option<PeerIntroduced> {
         let state = self.state();
-        let AdmittedHost { history, joining, sends_introductions, .. } = state.admitted.get(&peer)?;
-        let directory = history.directory;
-        let sends_introductions = *sends_introductions;
-        // An earlier build does not say whether it has founded the group. So take the disk that was known first, unless it joins.
-        let first_known = state.identity.peers.get(&peer).copied().unwrap_or(directory);
-        let is_assumed = !sends_introductions && (first_known != directory || !joining.contains(&group));
-        let kept = state.origin.bound.get(&group).and_then(|bound| bound.get(&peer)).copied();
-        Some(PeerIntroduced { peer, directory, sends_introductions, bound: kept.or(is_assumed.then_some(first_known)) })
+        let directory = state.admitted.get(&peer)?.history.directory;
+        let bound = state.origin.bound.get(&group).and_then(|bound| bound.get(&peer)).copied();
+        Some(PeerIntroduced { peer, directory, bound })
     }
 
     /// Returns the directories of all hosts that this one has met.

@@ -202,7 +202,7 @@ fn find_groups(
 /// Completes a log that was reset to a snapshot, because only that snapshot has the configuration at the log's beginning.
 /// Returns `false` if the snapshot cannot be read.
 ///
-/// The gate forgets the disks of nodes that are no members. If it missed a member with an earlier build, that member's
+/// The gate forgets the disks of nodes that are no members. If it missed a member, that member's
 /// vote would count even with a wiped disk.
 fn add_members_of_snapshot(log: &mut Log, group: GroupId, home: &StorageLocation) -> bool {
     if log.configurations_from(log.base().index).next().is_some_and(|first| !first.voters.is_empty()) {

@@ -96,7 +96,8 @@ fn conflict_reason(refusal: &Refusal) -> Option<ConflictReason> {
         | Refusal::Crowded
         | Refusal::Unencrypted
         | Refusal::Certificate { .. }
-        | Refusal::Version { .. } => None,
+        | Refusal::Version { .. }
+        | Refusal::TooOld => None,
     }
 }
 

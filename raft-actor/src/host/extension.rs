@@ -12,7 +12,7 @@ use super::outbound::Relay;
 use super::{GroupError, GroupOptions, HostBuilder, RaftHost};
 use crate::client::Workers;
 use crate::clock::Clock;
-use crate::envelope::{Body, Carried, CarrierReaders, Envelope, Forward, ForwardError, ForwardReply, released_forms};
+use crate::envelope::{Body, Carried, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
 use crate::state_machine::{KeyLimits, Versions};
 use crate::transport::{ClientRequest, FlowControlCredit, Inbound, LargePackets, Outbound};
@@ -103,20 +103,14 @@ impl HostExtension {
             let replies = Arc::new(move |reply| listener.on_reply(to, reply));
             self.serve(ClientRequest { group, forward, replies }, FlowControlCredit::none());
         } else {
-            self.relay.send(envelope(&self.inbound.carrier_readers, from, to, group, Carried::ClientRequest(forward)));
+            self.relay.send(Envelope { from, to, group, body: Carried::ClientRequest(forward).encode() });
         }
     }
 
     /// Like [`send`](Self::send), for a small notice to another host. It passes the messages that wait for that host.
     pub fn send_urgent(&self, to: NodeId, group: GroupId, forward: Forward) {
         let from = self.inbound.gate.hello().node;
-        self.relay.send_urgent(envelope(
-            &self.inbound.carrier_readers,
-            from,
-            to,
-            group,
-            Carried::ClientRequest(forward),
-        ));
+        self.relay.send_urgent(Envelope { from, to, group, body: Carried::ClientRequest(forward).encode() });
     }
 
     /// Finds out [whether large packets reach a host](Outbound::probe_large_packets).
@@ -137,9 +131,8 @@ impl HostExtension {
         if let Carried::ClientRequest(forward) = message {
             let relay = self.relay.clone();
             let from = self.inbound.gate.hello().node;
-            let readers = Arc::clone(&self.inbound.carrier_readers);
             let replies = Arc::new(move |reply| {
-                relay.send(envelope(&readers, from, sender, group, Carried::ClientReply(reply)));
+                relay.send(Envelope { from, to: sender, group, body: Carried::ClientReply(reply).encode() });
             });
             self.serve(ClientRequest { group, forward, replies }, credit);
         } else if let Carried::ClientReply(reply) = message {
@@ -238,14 +231,4 @@ impl HostExtension {
     pub fn directory(&self) -> DirectoryId {
         self.inbound.gate.hello().directory
     }
-}
-
-/// Encodes a request or a reply in the form that the host `to` reads.
-fn envelope(readers: &CarrierReaders, from: NodeId, to: NodeId, group: GroupId, message: Carried) -> Envelope {
-    let (group, body) = if readers.contains(to) {
-        (group, message.encode())
-    } else {
-        released_forms::encode_for_client(group, message)
-    };
-    Envelope { from, to, group, body }
 }

@@ -15,11 +15,11 @@ use super::extension::HostExtension;
 use super::forgotten_peers::ForgottenPeers;
 use super::group_table::GroupTable;
 use super::joining_hosts::{ForgetJoiner, JoiningHosts, SendToHost};
-use super::keep_alive::{PulseReceived, ReportLossAt};
 use super::operator_labels::KnownLabels;
+use super::pulse::{PulseReceived, ReportLossAt};
 use super::purge::PurgeEvent;
 use crate::clock::Clock;
-use crate::envelope::{Body, Carried, CarrierReaders, Envelope, ForwardError, PeerMessage, released_forms};
+use crate::envelope::{Body, Carried, Envelope, ForwardError, PeerMessage, released_forms};
 use crate::executable::PeerExecutables;
 use crate::handle::{JoiningNode, StopReason};
 use crate::node::{JoiningHost, MemberAddress, PeerExited, PeerMessageReceived, PeerMoved, RemoteClientRequest};
@@ -94,7 +94,6 @@ pub(crate) struct HostInbound {
     pub(super) forgotten_peers: ForgottenPeers,
     pub(super) conflicts: Arc<ClusterConflicts>,
     labels: KnownLabels,
-    pub(super) carrier_readers: Arc<CarrierReaders>,
     pub(super) executables: Arc<PeerExecutables>,
     group_table: Arc<GroupTable>,
     /// Limits log messages about other hosts that this one refuses.
@@ -181,7 +180,6 @@ impl HostInbound {
             forgotten_peers,
             conflicts,
             labels,
-            carrier_readers: Arc::default(),
             executables: Arc::new(PeerExecutables::new(executable)),
             group_table,
             refusing,
@@ -316,18 +314,13 @@ impl HostInbound {
         peers.into_iter().for_each(|peer| node.do_send(peer));
     }
 
-    /// Decides whether another host may connect. `presented` is `None` if the transport carries no credentials.
-    fn check_admission(&self, hello: &Hello, presented: Option<&MembershipClaims>) -> Result<(), Refusal> {
+    /// Decides whether another host may connect.
+    fn check_admission(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
         let (verdict, orders) =
-            self.gate.admit(hello, presented, self.joining_hosts.connected_directory_of(hello.node));
-        let none = MembershipClaims::default();
-        let credentials = presented.unwrap_or(&none);
+            self.gate.admit(hello, credentials, self.joining_hosts.connected_directory_of(hello.node));
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
-            self.carrier_readers.record(hello.node, credentials.carrier, || self.gate.others());
-            if let Some(presented) = presented {
-                self.executables.record(hello.node, presented.executable, || self.gate.others());
-            }
+            self.executables.record(hello.node, credentials.executable, || self.gate.others());
             self.labels.record(hello.node, credentials, || self.gate.others());
             if !orders.update_groups {
                 for (group, node) in self.groups.entries() {
@@ -340,7 +333,7 @@ impl HostInbound {
         }
         if let Err(Refusal::Wiped { .. }) = &verdict {
             self.joining_hosts.record_refused(hello, credentials, self.clock.now());
-            if self.carrier_readers.contains(hello.node)
+            if self.executables.has_connected(hello.node)
                 && self.joining_hosts.doubt_member(hello.node, hello.directory, self.clock.now())
             {
                 self.send_to_host(SendToHost { to: hello.node, group: None, message: Carried::Ping });
@@ -376,16 +369,12 @@ impl JoiningHost for HostInbound {
 }
 
 impl Inbound for HostInbound {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
-        self.check_admission(hello, None)
-    }
-
     fn credentials(&self) -> MembershipClaims {
         self.labels.add_to(MembershipClaims { executable: self.executables.own(), ..self.gate.credentials() })
     }
 
     fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
-        self.check_admission(hello, Some(credentials))
+        self.check_admission(hello, credentials)
     }
 
     fn confirmed(&self, by: &Hello) {

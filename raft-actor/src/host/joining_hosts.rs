@@ -2,7 +2,7 @@
 //!
 //! A member that waits says so again and again, in a message of its group. This host then connects to it in return. So it knows
 //! whether the newcomer can be reached at its address, as the group's leader will have to, and it notices when the newcomer's
-//! process ends. A host that is refused, or runs an earlier build, can say it only in its handshake
+//! process ends. A host that is refused can say it only in its handshake
 //! ([`MembershipClaims::joining`]).
 //!
 //! A host waits until it has got its place in the group. While it catches up for a vote it is not listed, but it is
@@ -20,7 +20,7 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, NodeId, Time};
 
 use super::actor::HostActor;
-use super::keep_alive::NO_GROUP;
+use super::pulse::NO_GROUP;
 use crate::envelope::{Carried, Envelope};
 use crate::handle::JoiningNode;
 use crate::node::MembersChanged;
@@ -147,11 +147,10 @@ impl JoiningHosts {
     ) -> Option<ConnectToJoiner> {
         let mut state = self.state();
         let Hello { node, directory, address, .. } = hello;
-        // An earlier build does not repeat its request, so that holds until its next handshake.
-        let until = if claims.carrier { now.after(WAITS_FOR_MAX) } else { Time::NEVER };
+        let until = now.after(WAITS_FOR_MAX);
         let is_same =
             |known: &PendingJoin| (&known.directory, &known.address) == (directory, address) && !known.is_refused;
-        if !claims.carrier || claims.joining.is_empty() || !state.waiting.get(node).is_some_and(is_same) {
+        if claims.joining.is_empty() || !state.waiting.get(node).is_some_and(is_same) {
             state.waiting.remove(node);
         }
         let outside =

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn no_keep_alives_without_quiescence() {
+    fn no_pulses_without_quiescence() {
         let mut host = Liveness::new(7);
         host.set_peers(&[A, B].into(), Time::ZERO);
         host.add_group(&Settings { rest_after_ms: 0, ..settings() }, Time::ZERO);
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn each_host_gets_one_keep_alive_per_heartbeat() {
+    fn each_host_gets_one_pulse_per_heartbeat() {
         let mut host = host();
         host.set_peers(&[A, B].into(), Time::ZERO);
         for beat in 0..50 {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn keep_alive_reports_stopped_groups() {
+    fn pulse_reports_stopped_groups() {
         let mut host = host();
         let mut hear = |run, stops, stopped: &[u64]| host.on_pulse(B, &pulse(run, stops, stopped), Time::ZERO);
         assert_eq!(hear(9, 0, &[]), PossiblyStoppedGroups::All, "it may have led groups in an earlier run");

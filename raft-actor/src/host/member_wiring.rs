@@ -85,7 +85,6 @@ impl UnwiredMember {
             address: node,
             observer: resources.observer.clone(),
             streams,
-            carrier_readers: Arc::clone(&inbound.carrier_readers),
             handles: HandleChannels { queue: machine.queue, subscriptions: self.subscriptions, events: self.events },
             on_stop: host.clone().recipient(),
             on_members_change: host.recipient(),

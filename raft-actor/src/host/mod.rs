@@ -8,7 +8,7 @@
 //! | `builder`, `member_options`, `group_options`, `thread_placement` | the options of a host and its groups |
 //! | `start`, `open_storage`, `assemble`, `connect` | starts a host: its disk, then its parts, then the transport |
 //! | `raft_host`, `group_table` | [`RaftHost`], and which groups a host has |
-//! | `start_group`, `reconcile_group` | starts a group: restores its state from the disk |
+//! | `start_group`, `opening`, `reconcile_group` | starts a group: restores its state from the disk |
 //! | `start_decision` | judges the start of a member, in one pure function |
 //! | `group_lifecycle`, `member_wiring` | runs and stops the actors of a member |
 //! | `discarded_entries` | starts a group whose damaged log was given up |
@@ -22,7 +22,7 @@
 //! | `cluster_conflicts` | the hosts that belong to another cluster than this one |
 //! | `labels` | the labels of this host and of the others |
 //! | `joining_hosts` | the hosts that wait to be added to a group |
-//! | `liveness`, `keep_alive` | tell quiescent groups whether the hosts of their leaders are alive |
+//! | `liveness`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
 //! | `purge` | erases deleted data from the files of all hosts |
 
 mod actor;
@@ -43,15 +43,16 @@ mod group_table;
 mod group_threads;
 mod inbound;
 mod joining_hosts;
-mod keep_alive;
 mod liveness;
 mod member_options;
 mod member_wiring;
 mod new_history;
 mod open_storage;
+mod opening;
 mod operator_labels;
 mod outbound;
 mod planned_stop;
+mod pulse;
 mod purge;
 mod raft_host;
 mod reconcile_group;

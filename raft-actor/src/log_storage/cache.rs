@@ -47,7 +47,7 @@ impl LogCache {
                 self.pieces.clear();
                 self.bytes = 0;
             }
-            LogWrite::Purge { through } => self.drop_through(*through),
+            LogWrite::Compact { through } => self.drop_through(*through),
         }
     }
 

@@ -42,7 +42,7 @@ pub fn check<L: LogStorage>(mut open: impl FnMut(usize) -> L) {
         overwrite_truncates_suffix,
         a_truncated_configuration_is_rolled_back,
         reset_continues_after_snapshot,
-        purge_drops_only_prefix,
+        compact_drops_only_prefix,
         last_hard_state_wins,
         a_batch_takes_effect_in_order,
         groups_do_not_see_each_other,
@@ -154,7 +154,7 @@ fn writes_are_readable_at_once<L: LogStorage>(subject: &mut LogUnderTest<'_, L>)
 fn read_respects_limits<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.apply_write(LogWrite::Append(commands(1, 1..=6)));
     subject.apply_write(LogWrite::Append(commands(1, 7..=10)));
-    subject.apply_write(LogWrite::Purge { through: LogIndex::new(2) });
+    subject.apply_write(LogWrite::Compact { through: LogIndex::new(2) });
     assert_eq!(subject.read(3, 8, u64::MAX), [3, 4, 5, 6, 7, 8]);
     assert_eq!(subject.read(9, 20, u64::MAX), [9, 10], "what is beyond the end is not there");
     assert_eq!(subject.read(11, 20, u64::MAX), [0; 0]);
@@ -216,12 +216,12 @@ fn reset_continues_after_snapshot<L: LogStorage>(subject: &mut LogUnderTest<'_, 
     subject.assert_matches_model();
 }
 
-fn purge_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
+fn compact_drops_only_prefix<L: LogStorage>(subject: &mut LogUnderTest<'_, L>) {
     subject.apply_write(LogWrite::Append([configuration(1, 1, 1..=3)].into_iter().collect()));
     subject.apply_write(LogWrite::Append(commands(1, 2..=10)));
     subject.apply_write(LogWrite::Append(commands(2, 11..=20)));
     for through in [1, 4, 10, 15, 3, 20] {
-        subject.apply_write(LogWrite::Purge { through: LogIndex::new(through) });
+        subject.apply_write(LogWrite::Compact { through: LogIndex::new(through) });
         subject.assert_matches_model();
     }
     let recovered = subject.log().recover(GROUP.into()).expect("a log that was just written can be recovered");
@@ -252,7 +252,7 @@ fn a_batch_takes_effect_in_order<L: LogStorage>(subject: &mut LogUnderTest<'_, L
         write(Some(hard_state(1, Some(1))), LogWrite::Append(commands(1, 1..=9))),
         write(None, LogWrite::Replace(commands(2, 5..=6))),
         write(Some(hard_state(2, None)), LogWrite::Append(commands(2, 7..=8))),
-        write(None, LogWrite::Purge { through: LogIndex::new(3) }),
+        write(None, LogWrite::Compact { through: LogIndex::new(3) }),
         write(Some(hard_state(3, Some(3))), LogWrite::Replace(commands(3, 8..=8))),
     ]);
     subject.assert_matches_model();
@@ -346,7 +346,7 @@ pub(crate) fn random_write(model: &ExpectedLog, below: &mut dyn FnMut(u64) -> u6
     let term = last.term.get() + below(2);
     let log = match below(10) {
         0 => None,
-        1 => Some(LogWrite::Purge { through: LogIndex::new(below(last_index + 1)) }),
+        1 => Some(LogWrite::Compact { through: LogIndex::new(below(last_index + 1)) }),
         2 => {
             let to = LogPosition::new(Term::new(term), LogIndex::new(base_index + below(30)));
             Some(LogWrite::Reset { to })

@@ -100,7 +100,7 @@ impl LogCounts {
     pub(super) fn entries<'a>(writes: impl Iterator<Item = Option<&'a LogWrite>>) -> u64 {
         let entries = writes.map(|write| match write {
             Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => entries.len() as u64,
-            Some(LogWrite::Reset { .. } | LogWrite::Purge { .. }) | None => 0,
+            Some(LogWrite::Reset { .. } | LogWrite::Compact { .. }) | None => 0,
         });
         entries.sum()
     }

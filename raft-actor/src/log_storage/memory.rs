@@ -151,7 +151,7 @@ impl GroupLog {
                 // Only the snapshot that replaces these entries contains the configuration.
                 *self.base_configuration = Configuration::default();
             }
-            LogWrite::Purge { through } => self.purge(*through, dropped),
+            LogWrite::Compact { through } => self.compact(*through, dropped),
         }
     }
 
@@ -173,14 +173,14 @@ impl GroupLog {
         }
     }
 
-    fn purge(&mut self, through: LogIndex, dropped: &mut Vec<Entries>) {
-        assert!(through <= self.last, "cannot purge through {through}: the log ends at {}", self.last);
+    fn compact(&mut self, through: LogIndex, dropped: &mut Vec<Entries>) {
+        assert!(through <= self.last, "cannot compact through {through}: the log ends at {}", self.last);
         while let Some(piece) = self.pieces.front_mut() {
             if first_index(piece) > through {
                 return;
             }
             let gone = piece.range(LogIndex::ZERO, through);
-            self.base = gone.last_position().expect("its first index is at or below the purged one");
+            self.base = gone.last_position().expect("its first index is at or below the compacted one");
             for run in gone.runs() {
                 if let SameTermRun::Configuration(_, configuration) = run {
                     *self.base_configuration = configuration.clone();

@@ -236,7 +236,7 @@ impl GroupWrite {
     fn entry_bytes(&self) -> u64 {
         match &self.log {
             Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => entries.size_bytes(),
-            Some(LogWrite::Reset { .. } | LogWrite::Purge { .. }) | None => 0,
+            Some(LogWrite::Reset { .. } | LogWrite::Compact { .. }) | None => 0,
         }
     }
 

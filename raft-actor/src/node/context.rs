@@ -10,8 +10,8 @@
 use std::collections::VecDeque;
 
 use raft_actor_core::{
-    Commands, DesiredMembership, GroupId, Input, Introduction, LocalChange, LogIndex, LogPosition, Message, NodeId,
-    ProposalId, Raft, Role, Term, Time, WriteSeq,
+    Commands, DesiredMembership, GroupId, Input, LogIndex, LogPosition, Message, NodeId, ProposalId, Raft, ReadId,
+    ReadKind, Role, Term, Time, WriteSeq,
 };
 
 use super::condition::{BuildCondition, Condition, Service};
@@ -53,16 +53,15 @@ impl WorkQueue {
     }
 }
 
-/// The input of one step of the core. Those of every write have variants of their own, because an [`Input`] is slow to move.
+/// The input of one step of the core. Those of every write and read have variants of their own, because an [`Input`] is slow to move.
 #[repr(u8)] // A tag of its own is faster to test.
 pub(super) enum CoreInput {
     Propose(ProposalId, Commands),
     Received(NodeId, CompactMessage),
     Persisted(WriteSeq),
     Applied(LogIndex),
+    Read(ReadId, ReadKind),
     Other(Box<Input>),
-    Local(LocalChange),
-    Introduction(NodeId, Box<Introduction>),
 }
 
 /// Work for another part, or for the same one after its inputs were stepped.
@@ -173,6 +172,7 @@ impl<'a> PartContext<'a> {
             Input::Propose { id, commands } => CoreInput::Propose(id, commands),
             Input::Persisted(seq) => CoreInput::Persisted(seq),
             Input::Applied(index) => CoreInput::Applied(index),
+            Input::Read { id, kind } => CoreInput::Read(id, kind),
             other => CoreInput::Other(Box::new(other)),
         });
     }
@@ -180,16 +180,6 @@ impl<'a> PartContext<'a> {
     /// Queues the message of another member for the core.
     pub(super) fn message(&mut self, from: NodeId, message: Message) {
         self.queue.inputs.push_back(CoreInput::Received(from, message.into()));
-    }
-
-    /// Queues a change at this node for the core.
-    pub(super) fn change(&mut self, change: LocalChange) {
-        self.queue.inputs.push_back(CoreInput::Local(change));
-    }
-
-    /// Queues the introduction of another member for the core.
-    pub(super) fn introduction(&mut self, from: NodeId, introduction: Box<Introduction>) {
-        self.queue.inputs.push_back(CoreInput::Introduction(from, introduction));
     }
 
     pub(super) fn order(&mut self, order: Order) {
@@ -205,14 +195,14 @@ impl<'a> PartContext<'a> {
     /// the leader again.
     pub(super) fn wake_group(&mut self) {
         if self.raft.is_quiescent() {
-            self.input(Input::Stirred);
+            self.input(Input::Woken);
         }
     }
 
     /// Sends a message to another member. Returns false if the message certainly does not arrive.
     pub(super) fn send(&self, to: NodeId, message: impl Into<PeerMessage>) -> bool {
         let message = message.into();
-        self.send_body(to, message.is_urgent(), message.encode(|| self.links.carrier_readers.contains(to)))
+        self.send_body(to, message.is_urgent(), message.encode())
     }
 
     /// Sends a step of a repair or a request for a snapshot. Its receiver may be this member itself.

@@ -114,8 +114,7 @@ pub(crate) struct VotingPermission {
 pub(crate) struct PeerIntroduced {
     pub(crate) peer: NodeId,
     pub(crate) directory: DirectoryId,
-    pub(crate) sends_introductions: bool,
-    /// The directory with which the peer counts while no configuration records one, if an earlier build is involved.
+    /// The directory with which the peer counts while no configuration records one, if the identity file binds one.
     pub(crate) bound: Option<DirectoryId>,
 }
 

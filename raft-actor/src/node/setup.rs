@@ -10,7 +10,6 @@ use raft_actor_core::{AutopilotRules, LogIndex, NodeId, Raft, Term, Time};
 
 use super::{GroupStopped, MemberAddress, MembersChanged};
 use crate::callers::Failure;
-use crate::envelope::CarrierReaders;
 use crate::events::EventPublisher;
 use crate::handle::{ClientQueue, JoiningNode, NodeStopped, StatusWriter, StopReason, Subscriptions};
 use crate::latency::Histogram;
@@ -58,7 +57,6 @@ pub(crate) struct MemberLinks {
     pub(crate) streams: StreamContext,
     /// The size of the largest message that the transport takes.
     pub(crate) message_bytes_max: u64,
-    pub(crate) carrier_readers: Arc<CarrierReaders>,
     pub(crate) handles: HandleChannels,
     /// The host's actor, for the two things that the member tells it.
     pub(crate) on_stop: Recipient<GroupStopped>,

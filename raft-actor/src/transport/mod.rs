@@ -148,30 +148,18 @@ pub trait Outbound {
 
 /// The host, as a transport sees it. Any thread may call these methods; none of them blocks for long.
 pub trait Inbound: Send + Sync {
-    /// Decides whether another host may connect. On `Ok`, this host has durably recorded the other's directory id if
+    /// Decides whether another host may connect. Pass the [`credentials`](Self::credentials) that the other host has presented, because
+    /// they show to which founding its log belongs. On `Ok`, this host has durably recorded the other's directory id if
     /// the other is a member, and the transport replies with this host's [`Hello`]. On `Err`, the transport sends the
     /// reason and closes the connection. May access the disk, once per new peer.
     ///
     /// # Errors
     /// Why the other host may not connect.
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal>;
+    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal>;
 
-    /// Like [`admit`](Inbound::admit), for a host that also presents [`MembershipClaims`]. The default ignores the
-    /// credentials and calls `admit`. A transport that cannot carry credentials calls `admit` directly. Its peers are then
-    /// [trusted like earlier builds](crate::manual::internals::protocol#who-counts) until their members have introduced themselves.
-    ///
-    /// # Errors
-    /// Why the other host may not connect.
-    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
-        let _ = credentials;
-        self.admit(hello)
-    }
-
-    /// Returns the credentials that this host currently presents to others, together with its [`Hello`]. The default is
-    /// none.
-    fn credentials(&self) -> MembershipClaims {
-        MembershipClaims::default()
-    }
+    /// Returns the credentials that this host presents to others, together with its [`Hello`]. They change, so ask again for each
+    /// connection.
+    fn credentials(&self) -> MembershipClaims;
 
     /// A peer has admitted this host, and has durably recorded its directory id.
     fn confirmed(&self, by: &Hello);
@@ -282,7 +270,6 @@ impl FlowControlCredit {
     /// node that has restarted with another one.
     #[must_use]
     pub fn sent_with(mut self, credentials: &MembershipClaims) -> Self {
-        // Empty credentials show nothing, because a wrapper of `Inbound` with only the required methods presents them too.
         self.sender_executable = credentials.executable;
         self
     }
@@ -328,16 +315,17 @@ pub struct MembershipClaims {
     /// The [labels](crate::HostBuilder::label) of the host. They do not prove that it is a member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// The program that runs the host. Earlier builds send none.
+    /// The program that runs the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<ProgramInfo>,
-    /// The founding of the host's cluster. Commit f00ddb2 and earlier builds send none.
+    /// The founding of the host's cluster. A host that names none is [too old](Refusal::TooOld).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ancestry: Option<FoundingWithPeers>,
-    /// Whether the host reads the carrier of messages. 0.1.2 and earlier releases do not.
+    /// Whether the host reads the carrier of messages. A host that does not is [too old](Refusal::TooOld). Always send this, because
+    /// 0.1.6 skips its checks of foundings for a peer without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) carrier: bool,
-    /// The hash of the host's executable. 0.1.4 and earlier releases send none.
+    /// The hash of the host's executable, unless the host cannot read that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) executable: Option<crate::executable::Executable>,
 }
@@ -449,6 +437,13 @@ pub enum Refusal {
         /// The newest version the refusing host speaks.
         ours: u8,
     },
+    /// The other host presents no credentials from which this one could tell whose messages count.
+    #[error(
+        "the refused node runs a release of raft-actor that is too old, or its transport passes on no credentials. Upgrade all nodes \
+         to 0.1.6 first, or stop all nodes and start them with the new release. A transport of your own must pass \
+         Inbound::credentials() to the peer's admit_with, already with 0.1.6"
+    )]
+    TooOld,
 }
 
 impl Refusal {
@@ -459,7 +454,7 @@ impl Refusal {
             Self::Incarnation | Self::Wiped { .. } => Some(Remedy::Join),
             Self::Target { .. } | Self::Identity { .. } => Some(Remedy::CorrectId),
             Self::Unencrypted => Some(Remedy::UseCertificate),
-            Self::Busy | Self::Crowded | Self::Certificate { .. } | Self::Version { .. } => None,
+            Self::Busy | Self::Crowded | Self::Certificate { .. } | Self::Version { .. } | Self::TooOld => None,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use raft_actor::clock::Clock;
-use raft_actor::consensus::{Effect, Input, LocalChange, Raft, Time};
+use raft_actor::consensus::{Effect, Input, LeaderInput, Raft, Time};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::observer::Observer;
 use raft_actor::test_counter::Counter;
@@ -90,24 +90,21 @@ fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
     });
 }
 
-/// Records the local changes of group 1, and panics when group 2 gets commands.
+/// Records the inputs of group 1, and panics when group 2 gets commands.
 #[derive(Default)]
-struct PanickingObserver(Mutex<Vec<LocalChange>>);
+struct PanickingObserver(Mutex<Vec<Input>>);
 
 impl Observer for PanickingObserver {
     fn before(&self, group: GroupId, _: &Raft, input: &Input) {
         assert!(group.get() != 2 || !matches!(input, Input::Propose { .. }), "this panic is part of the test");
-    }
-
-    fn before_local(&self, group: GroupId, _: &Raft, change: &LocalChange) {
-        self.0.lock().expect("no panic").extend((group.get() == 1).then_some(*change));
+        self.0.lock().expect("no panic").extend((group.get() == 1).then(|| input.clone()));
     }
 
     fn after(&self, _: GroupId, _: &Raft, _: &[Effect]) {}
 }
 
 #[test]
-fn observer_sees_local_changes_and_its_panic_stops_one_group() {
+fn observer_sees_inputs_and_its_panic_stops_one_group() {
     in_virtual_time(async {
         let observer = Arc::new(PanickingObserver::default());
         let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).observer(observer.clone());
@@ -116,6 +113,8 @@ fn observer_sees_local_changes_and_its_panic_stops_one_group() {
         let groups = try_join_all([1, 2, 3].map(create)).await.expect("new groups");
         let written = futures_util::future::join_all(groups.iter().map(|group| group.write(5))).await;
         assert!(matches!(written[..], [Ok(5), Err(raft_actor::WriteError::NodeStopped { .. }), Ok(5)]), "{written:?}");
-        assert!(observer.0.lock().expect("no panic").contains(&LocalChange::CheckPresenceBeforePromotions));
+        assert!(
+            observer.0.lock().expect("no panic").contains(&Input::Leader(LeaderInput::CheckPresenceBeforePromotions))
+        );
     });
 }

@@ -43,7 +43,7 @@ async fn run_groups(host: &RaftHost, groups: u64) -> Vec<RaftHandle<ThreadReport
     members
 }
 
-/// Host 3 misses entries that are purged, so snapshots travel between the threads, too.
+/// Host 3 misses entries that are compacted, so snapshots travel between the threads, too.
 #[actix_rt::test]
 async fn groups_keep_their_data_with_any_number_of_threads() {
     let network = LocalNetwork::default();

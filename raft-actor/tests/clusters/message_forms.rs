@@ -1,4 +1,4 @@
-//! Clusters in which all, some or none of the hosts announce the carrier, in virtual time.
+//! The forms of the messages between hosts, in virtual time.
 #![expect(clippy::disallowed_methods, reason = "the time of these tests is virtual")]
 
 use std::io;
@@ -11,52 +11,20 @@ use raft_actor::consensus::{Message, PreVoteReply};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::host::ExtensionListener;
 use raft_actor::test_counter::Counter;
-use raft_actor::transport::{
-    FlowControlCredit, Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Refusal, Transport,
-};
+use raft_actor::transport::{FlowControlCredit, Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{NodeId, Placement, RaftHandle, RaftHost, WriteError};
 use tokio::sync::mpsc;
-
-/// Hides the credentials in both directions, so that a host and its peers use the released forms.
-struct WithoutCredentials(Arc<dyn Inbound>);
-
-impl Inbound for WithoutCredentials {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
-        self.0.admit(hello)
-    }
-
-    fn confirmed(&self, by: &Hello) {
-        self.0.confirmed(by);
-    }
-
-    fn refused(&self, by: NodeId, refusal: Refusal) {
-        self.0.refused(by, refusal);
-    }
-
-    fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
-        // Released builds ignore the carrier.
-        if !matches!(&envelope.body, Body::ForwardReply(reply) if reply.id == CARRIER_ID) {
-            self.0.deliver(envelope, credit);
-        }
-    }
-
-    fn unreachable(&self, peer: NodeId) {
-        self.0.unreachable(peer);
-    }
-}
 
 const CARRIER_ID: u64 = u64::MAX - 5;
 
 struct TestTransport {
     local: LocalTransport,
-    is_old: bool,
     inbound: Arc<OnceLock<Arc<dyn Inbound>>>,
 }
 
 impl Transport for TestTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        let inbound =
-            self.inbound.get_or_init(|| if self.is_old { Arc::new(WithoutCredentials(inbound)) } else { inbound });
+        let inbound = self.inbound.get_or_init(|| inbound);
         Box::new(self.local).start(hello, Arc::clone(inbound))
     }
 
@@ -72,19 +40,15 @@ struct Node {
     inbound: Arc<OnceLock<Arc<dyn Inbound>>>,
 }
 
-/// Runs a test with three nodes, of which the first one leads. The nodes in `old` announce no carrier.
-fn with_nodes(old: &[u64], test: impl AsyncFnOnce(&[Node])) {
+/// Runs a test with three nodes, of which the first one leads.
+fn with_nodes(test: impl AsyncFnOnce(&[Node])) {
     let paused = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     actix_rt::System::with_tokio_rt(|| paused().expect("a runtime")).block_on(async {
         let network = LocalNetwork::default();
         let mut nodes = Vec::new();
         for id in 1..=3_u64 {
             let inbound = Arc::default();
-            let transport = TestTransport {
-                local: network.transport(id),
-                is_old: old.contains(&id),
-                inbound: Arc::clone(&inbound),
-            };
+            let transport = TestTransport { local: network.transport(id), inbound: Arc::clone(&inbound) };
             let host =
                 RaftHost::builder().node(id).in_memory().transport(transport).placement(Placement::current_thread());
             let host = host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))));
@@ -114,7 +78,7 @@ fn denial(nodes: &[Node]) -> Body {
 
 #[test]
 fn only_a_notice_means_a_full_disk() {
-    with_nodes(&[], async |nodes| {
+    with_nodes(async |nodes| {
         for _ in 0..3 {
             assert!(!is_full_after(nodes, denial(nodes)).await);
         }
@@ -122,14 +86,6 @@ fn only_a_notice_means_a_full_disk() {
         let notice = [&b"\x81\xaeFollowerNotice\x82\xa4term"[..], &[term], b"\xa6notice\xa8DiskFull"].concat();
         let carrier = ForwardReply { id: CARRIER_ID, first: 0, outcomes: vec![Ok(notice.into())] };
         assert!(is_full_after(nodes, Body::ForwardReply(carrier)).await);
-    });
-}
-
-#[test]
-fn repeated_denial_of_an_old_peer_means_a_full_disk() {
-    with_nodes(&[2, 3], async |nodes| {
-        assert!(!is_full_after(nodes, denial(nodes)).await);
-        assert!(is_full_after(nodes, denial(nodes)).await);
     });
 }
 
@@ -144,24 +100,41 @@ impl ExtensionListener for Replies {
 }
 
 #[test]
-fn questions_and_calls_are_answered_in_both_forms() {
-    for old in [&[][..], &[1], &[2], &[1, 2, 3]] {
-        with_nodes(old, async |nodes| {
-            nodes[1].raft.admin().can_stop(nodes[0].id).await.expect("two voters remain");
+fn questions_and_calls_are_answered() {
+    with_nodes(async |nodes| {
+        nodes[1].raft.admin().can_stop(nodes[0].id).await.expect("two voters remain");
 
-            let (sender, mut replies) = mpsc::channel(1);
-            let listener = Arc::new(Replies(sender));
-            let caller = nodes[0].host.extend(listener.clone()).await.expect("it runs");
-            let _callee = nodes[1].host.extend(listener).await.expect("it runs");
-            let requests = vec![Bytes::new(); 2];
-            caller.send(
-                nodes[1].id,
-                1.into(),
-                Forward { id: 7, timeout_ms: 100, kind: ForwardKind::Read, term: None, requests },
-            );
-            let outcomes = vec![Err(ForwardError::NotLeader { leader: Some(nodes[0].id) }); 2];
-            let reply = tokio::time::timeout(Duration::from_secs(1), replies.recv()).await;
-            assert_eq!(reply, Ok(Some(ForwardReply { id: 7, first: 0, outcomes })), "old hosts: {old:?}");
-        });
-    }
+        let (sender, mut replies) = mpsc::channel(1);
+        let listener = Arc::new(Replies(sender));
+        let caller = nodes[0].host.extend(listener.clone()).await.expect("it runs");
+        let _callee = nodes[1].host.extend(listener).await.expect("it runs");
+        let requests = vec![Bytes::new(); 2];
+        caller.send(
+            nodes[1].id,
+            1.into(),
+            Forward { id: 7, timeout_ms: 100, kind: ForwardKind::Read, term: None, requests },
+        );
+        let outcomes = vec![Err(ForwardError::NotLeader { leader: Some(nodes[0].id) }); 2];
+        let reply = tokio::time::timeout(Duration::from_secs(1), replies.recv()).await;
+        assert_eq!(reply, Ok(Some(ForwardReply { id: 7, first: 0, outcomes })));
+    });
+}
+
+/// 0.1.6 sends this form to a host that has not connected to it yet.
+#[test]
+fn call_in_the_released_form_is_answered() {
+    with_nodes(async |nodes| {
+        let (sender, mut replies) = mpsc::channel(1);
+        let listener = Arc::new(Replies(sender));
+        let _caller = nodes[0].host.extend(listener.clone()).await.expect("it runs");
+        let _callee = nodes[1].host.extend(listener).await.expect("it runs");
+        let forward =
+            Forward { id: 7, timeout_ms: 100, kind: ForwardKind::Read, term: None, requests: vec![Bytes::new()] };
+        let group = (1 << 63 | 1_u64).into();
+        let envelope = Envelope { from: nodes[0].id, to: nodes[1].id, group, body: Body::Forward(forward) };
+        nodes[1].inbound.get().expect("it has started").deliver(envelope, FlowControlCredit::none());
+        let outcomes = vec![Err(ForwardError::NotLeader { leader: Some(nodes[0].id) })];
+        let reply = tokio::time::timeout(Duration::from_secs(1), replies.recv()).await;
+        assert_eq!(reply, Ok(Some(ForwardReply { id: 7, first: 0, outcomes })));
+    });
 }

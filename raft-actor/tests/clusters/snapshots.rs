@@ -1,4 +1,4 @@
-//! Snapshots of whole hosts: they are taken while clients write, loaded at the next start, and the log is purged up to
+//! Snapshots of whole hosts: they are taken while clients write, loaded at the next start, and the log is compacted up to
 //! them.
 
 use std::io::{self, Read, Write};
@@ -100,7 +100,7 @@ async fn restart_from_snapshot_skips_applied_entries() {
             node.with_timeout(LONG_TIMEOUT).snapshot().await.expect("it is taken");
         }
         let status = node.watch().wait_for(|status| status.snapshot_index.get() > WRITES - 500).await.expect("it runs");
-        assert!(status.first_log_index > LogIndex::new(1), "the log was purged: {status:?}");
+        assert!(status.first_log_index > LogIndex::new(1), "the log was compacted: {status:?}");
         assert!(status.first_log_index <= status.snapshot_index, "with a tail: {status:?}");
         last = last.max(status.last_log_index);
     }
@@ -221,7 +221,7 @@ async fn failed_snapshot_is_reported_and_node_serves() {
     assert!(matches!(**reason, SnapshotError::Machine { action: "save", .. }), "{reason}");
     write(node, 100..200, 1).await;
     assert_eq!(node.status().snapshot_index, LogIndex::ZERO);
-    assert_eq!(node.status().first_log_index, LogIndex::new(1), "nothing is purged that no snapshot covers");
+    assert_eq!(node.status().first_log_index, LogIndex::new(1), "nothing is compacted that no snapshot covers");
     cluster.shutdown().await;
 }
 
@@ -324,7 +324,7 @@ async fn joiner_gets_snapshot_in_memory_only_cluster() {
     assert_catch_up_by_snapshot(false).await;
 }
 
-/// The log has been purged, and nothing was applied since the snapshot. So a new snapshot can only come from the
+/// The log has been compacted, and nothing was applied since the snapshot. So a new snapshot can only come from the
 /// running state machine.
 #[tokio::test]
 async fn leader_retakes_damaged_snapshot_and_sends_it() {

@@ -200,7 +200,7 @@ where
     assert_refused(&raft).await;
     let status = raft.status();
     let indexes = (status.snapshot_index, status.first_log_index);
-    assert_eq!(indexes, (LogIndex::ZERO, LogIndex::new(1)), "nothing is purged");
+    assert_eq!(indexes, (LogIndex::ZERO, LogIndex::new(1)), "nothing is compacted");
     cluster.stop(1).await;
     cluster.restart(1).await.expect("the log has everything");
     assert_eq!(cluster.node(1).with_timeout(LONG_TIMEOUT).read(()).await.expect("it runs"), written);

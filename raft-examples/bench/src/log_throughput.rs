@@ -94,7 +94,7 @@ fn measure_append(directory: &Path, options: &StorageBench, batch: u64) -> Resul
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(options.seconds) {
         let mut writes: Vec<GroupWrite> = (0..BATCHES_IN_TURN).map(|_| source.next_batch(batch)).collect();
-        writes.extend(source.purge_behind(options.keep));
+        writes.extend(source.compact_behind(options.keep));
         logged.measure_each(writes, |write| {
             log.write(&[write])?;
             log.sync()
@@ -171,9 +171,9 @@ impl EntryGenerator {
     }
 
     /// Compacts the log as after a snapshot.
-    fn purge_behind(&self, keep: u64) -> Option<GroupWrite> {
+    fn compact_behind(&self, keep: u64) -> Option<GroupWrite> {
         let through = self.last.checked_sub(keep).filter(|through| *through > 0)?;
-        let log = Some(LogWrite::Purge { through: LogIndex::new(through) });
+        let log = Some(LogWrite::Compact { through: LogIndex::new(through) });
         Some(GroupWrite { group: GROUP, hard_state: None, log })
     }
 

@@ -8,7 +8,9 @@ use std::time::Instant;
 
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::transport::{ClientRequest, FlowControlCredit, Hello, Inbound, Outbound, Refusal, Transport};
+use raft_actor::transport::{
+    ClientRequest, FlowControlCredit, Hello, Inbound, MembershipClaims, Outbound, Refusal, Transport,
+};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
@@ -68,8 +70,12 @@ struct QueueingInbound {
 }
 
 impl Inbound for QueueingInbound {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
-        self.inbound.admit(hello)
+    fn admit_with(&self, hello: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
+        self.inbound.admit_with(hello, credentials)
+    }
+
+    fn credentials(&self) -> MembershipClaims {
+        self.inbound.credentials()
     }
 
     fn confirmed(&self, by: &Hello) {

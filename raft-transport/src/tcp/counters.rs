@@ -186,7 +186,7 @@ impl TcpCounterKind {
             Refusal::Wiped { .. } => Self::RefusedWiped,
             Refusal::Busy => Self::RefusedBusy,
             Refusal::Crowded => Self::RefusedCrowded,
-            Refusal::Version { .. } => Self::RefusedVersion,
+            Refusal::Version { .. } | Refusal::TooOld => Self::RefusedVersion,
             Refusal::Unencrypted => Self::TlsMissing,
             Refusal::Certificate { .. } => Self::TlsWrongName,
             // Refusals come from the host, which may be newer than this crate.

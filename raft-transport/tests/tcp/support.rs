@@ -13,8 +13,8 @@ use raft_actor::consensus::{GroupId, Message, PreVoteReply, Term};
 use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
 use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, codec};
 use raft_actor::transport::{
-    ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, Refusal,
-    Transport,
+    ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets,
+    MembershipClaims, Refusal, Transport,
 };
 use raft_test_clusters::{Patience, PortBlock};
 use raft_transport::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
@@ -91,7 +91,11 @@ impl RecordingHost {
 }
 
 impl Inbound for RecordingHost {
-    fn admit(&self, hello: &Hello) -> Result<(), Refusal> {
+    fn credentials(&self) -> MembershipClaims {
+        MembershipClaims::default()
+    }
+
+    fn admit_with(&self, hello: &Hello, _: &MembershipClaims) -> Result<(), Refusal> {
         if hello.cluster != self.hello.cluster {
             return Err(Refusal::Cluster { ours: self.hello.cluster.clone() });
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_actor_core::{
     AppendEntries, Configuration, Effect, Effects, Entries, HardState, Input, Log, LogIndex, LogPosition, Message,
-    NodeId, PreVoteReply, Raft, Role, Round, StartState, Term, Time,
+    NodeId, PeerInput, PreVoteReply, Raft, Role, Round, StartState, Term, Time,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::seq::SliceRandom;
@@ -118,7 +118,7 @@ impl Cluster {
         if self.line.variant.notifies_of_crash() {
             // The end of a connection arrives after everything that was sent over it.
             let told = crash.after(self.random_delay(self.network.request)).max(arrival);
-            self.enqueue(told, id, Input::HungUp(LEADER));
+            self.enqueue(told, id, Input::Peer(PeerInput::PeerProcessEnded(LEADER)));
         }
     }
 

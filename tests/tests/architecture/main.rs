@@ -207,7 +207,7 @@ fn node_contains_no_raft_rules() {
 #[test]
 fn only_one_loop_steps_the_core() {
     const LOOP: &str = "raft-actor/src/node/member/work.rs";
-    let words = [".step(", "Raft::step", "step_local", "step_introduction"];
+    let words = [".step(", "Raft::step"];
     // The host owns a core only until it has passed it to the node.
     let steps = ["raft-actor/src/host", "raft-actor/src/node"].map(|folder| find_forbidden_words(folder, &words));
     let (inside, outside): (Vec<_>, Vec<_>) = steps.into_iter().flatten().partition(|place| place.starts_with(LOOP));

@@ -28,14 +28,14 @@ async fn run_host(disk: &SimDisk, client: &mut SessionClient, writes: usize) {
     kill(disk, raft).await;
 }
 
-/// Takes a snapshot, and waits until the log on the disk is purged through it. A node that is killed may not have
+/// Takes a snapshot, and waits until the log on the disk is compacted through it. A node that is killed may not have
 /// finished the snapshots that it began by itself.
-async fn purge_log(disk: &SimDisk, client: &mut SessionClient) {
+async fn compact_log(disk: &SimDisk, client: &mut SessionClient) {
     let raft = start(disk).await.expect("starts");
     raft.read(Get(0)).await.expect("it leads");
     let through = raft.snapshot().await.expect("there is room");
     raft.watch().wait_for(|status| status.first_log_index > through).await.expect("it runs");
-    // The sync of this write also makes the purge durable.
+    // The sync of this write also makes the compaction durable.
     client.write(&raft).await.expect("it works");
     kill(disk, raft).await;
 }
@@ -67,9 +67,9 @@ async fn machine_behind_log_loads_snapshot() {
     run_host(&disk, &mut client, 3).await;
     let backup = read_machine_file(&disk);
     run_host(&disk, &mut client, 40).await;
-    purge_log(&disk, &mut client).await;
+    compact_log(&disk, &mut client).await;
     replace_machine_file(&disk, &backup);
-    let raft = start(&disk).await.expect("the snapshot covers the purged entries");
+    let raft = start(&disk).await.expect("the snapshot covers the compacted entries");
     assert!(raft.status().first_log_index.get() > 20);
     client.check_applied_once(&raft).await;
     kill(&disk, raft).await;
@@ -87,7 +87,7 @@ async fn machine_behind_log_without_snapshot_is_refused() {
     run_host(&disk, &mut client, 3).await;
     let backup = read_machine_file(&disk);
     run_host(&disk, &mut client, 40).await;
-    purge_log(&disk, &mut client).await;
+    compact_log(&disk, &mut client).await;
     replace_machine_file(&disk, &backup);
     let process = disk.process();
     let directory = Path::new("/data/snapshots/1");

@@ -12,13 +12,13 @@ use raft_tests::register::{Command, DiskRegister};
 use crate::register_host::{Handle, SessionClient, kill, snapshotting_host, start};
 
 #[actix_rt::test]
-async fn log_is_purged_only_up_to_durable_state() {
+async fn log_is_compacted_only_up_to_durable_state() {
     let disk = SimDisk::new(1);
     let mut client = SessionClient::default();
     let raft = start(&disk).await.expect("starts");
     client.write_many(&raft, 50).await;
     let covered = raft.snapshot().await.expect("it works");
-    assert!(raft.status().first_log_index > LogIndex::new(40), "it was purged: {:?}", raft.status());
+    assert!(raft.status().first_log_index > LogIndex::new(40), "it was compacted: {:?}", raft.status());
     kill(&disk, raft).await;
     disk.crash_machine_keeping(KeepUnsynced::Nothing);
     let held = DiskRegister::open(disk.process());

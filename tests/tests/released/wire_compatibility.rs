@@ -89,7 +89,8 @@ async fn released_joiner_is_admitted_with_its_labels() {
         let joining: Vec<_> = raft.admin().joining().iter().map(|node| node.node_id.get()).collect();
         assert_eq!(joining, [2]);
         let learner = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
-        let wanted = DesiredMembership::of_voters([1]).learners([2]).address(2, learner.local_addr().unwrap().to_string());
+        let wanted =
+            DesiredMembership::of_voters([1]).learners([2]).address(2, learner.local_addr().unwrap().to_string());
         raft.with_timeout(Duration::from_secs(60)).change_membership(wanted).await.expect("the learner is added");
         let labels = BTreeMap::from(LABELS.map(|(name, value)| (name.to_owned(), value.to_owned())));
         assert_eq!(raft.admin().labels(), BTreeMap::from([(NodeId::from(2), labels)]));

@@ -117,7 +117,7 @@ fn corrupt_needed_snapshot(sim: &mut Script) -> ScriptResult {
     Ok(())
 }
 
-/// A snapshot on the leader's disk is damaged, and the entries before it were purged from the log. The leader's state
+/// A snapshot on the leader's disk is damaged, and the entries before it were compacted from the log. The leader's state
 /// in memory is intact, so it takes a new snapshot to replace the damaged one. The new one covers the same entries if
 /// no more were written.
 #[test]

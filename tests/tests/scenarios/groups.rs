@@ -11,7 +11,7 @@ use crate::support::*;
 const FIRST: GroupId = GroupId::new(1);
 const SECOND: GroupId = GroupId::new(2);
 
-/// Runs a script on three hosts with two groups, which become quiescent soon and purge their logs early.
+/// Runs a script on three hosts with two groups, which become quiescent soon and compact their logs early.
 fn run_with_two_groups(script: impl FnOnce(&mut Script) -> ScriptResult + Send) {
     let settings = raft_actor::Settings {
         rest_after_ms: 100,

@@ -11,7 +11,7 @@ use crate::support::*;
 
 /// Configures servers that often take a snapshot and keep no entries that it covers, so a member that was away needs
 /// one.
-fn purging_cluster() -> SimCluster<Journal> {
+fn compacting_cluster() -> SimCluster<Journal> {
     let settings = Settings { snapshot_entries: 20, log_tail_entries: 0, ..settings() };
     // The seed would choose tiny chunks, of which this snapshot needs tens of thousands.
     SimCluster::of(3).settings(settings).snapshot_message_bytes_max(8 << 10)
@@ -22,7 +22,7 @@ fn long_line(number: usize) -> String {
     format!("{number} {}", "x".repeat(20_000))
 }
 
-/// Makes S1 the leader and cuts off S3, until S1 has purged the entries that S3 needs. Returns the number of lines.
+/// Makes S1 the leader and cuts off S3, until S1 has compacted the entries that S3 needs. Returns the number of lines.
 fn make_follower_lag(sim: &mut Script) -> Result<usize, raft_simulator::Violation> {
     elect_and_converge(sim, 1)?;
     sim.isolate(3);
@@ -32,7 +32,9 @@ fn make_follower_lag(sim: &mut Script) -> Result<usize, raft_simulator::Violatio
     for number in 0..lines {
         write(sim, 1, &long_line(number))?;
     }
-    sim.expect("the leader has purged", |sim| sim.status(1).is_some_and(|status| status.first_log_index.get() > 20))?;
+    sim.expect("the leader has compacted", |sim| {
+        sim.status(1).is_some_and(|status| status.first_log_index.get() > 20)
+    })?;
     Ok(lines)
 }
 
@@ -72,7 +74,7 @@ fn require_all_lines(sim: &mut Script, lines: usize) -> ScriptResult {
 
 #[test]
 fn follower_gets_snapshot_over_bad_network() {
-    run_script_on(&purging_cluster(), |sim| {
+    run_script_on(&compacting_cluster(), |sim| {
         let lines = make_follower_lag(sim)?;
         let mut turn = 0;
         sim.intercept(move |sent| {
@@ -99,7 +101,7 @@ fn follower_gets_snapshot_over_bad_network() {
 
 #[test]
 fn crashed_follower_resumes_snapshot_transfer() {
-    run_script_on(&purging_cluster(), |sim| {
+    run_script_on(&compacting_cluster(), |sim| {
         let lines = make_follower_lag(sim)?;
         send_half_snapshot(sim)?;
         sim.crash(3);
@@ -111,7 +113,7 @@ fn crashed_follower_resumes_snapshot_transfer() {
 
 #[test]
 fn new_leader_resumes_snapshot_transfer() {
-    run_script_on(&purging_cluster(), |sim| {
+    run_script_on(&compacting_cluster(), |sim| {
         let lines = make_follower_lag(sim)?;
         send_half_snapshot(sim)?;
         sim.crash(1);

@@ -93,7 +93,7 @@ fn compaction_keeps_a_tail_of_the_log() {
             s.log_tail_entries = tail;
             s.log_tail_bytes_max = bytes;
         });
-        purge_through(&log, &settings, LogIndex::new(80), needed.map(LogIndex::new)).get()
+        compact_through(&log, &settings, LogIndex::new(80), needed.map(LogIndex::new)).get()
     };
     assert_eq!(through(0, None, u64::MAX), 80);
     assert_eq!(through(30, None, u64::MAX), 50);
@@ -102,5 +102,5 @@ fn compaction_keeps_a_tail_of_the_log() {
     assert_eq!(through(30, Some(20), 40 * ENTRY_BYTES), 40, "the byte limit holds in any case");
     assert_eq!(through(30, None, 10 * ENTRY_BYTES + 1), 70);
     assert_eq!(through(30, None, 0), 80);
-    assert!(through(100, None, u64::MAX) <= 5, "the entries below the base are already purged");
+    assert!(through(100, None, u64::MAX) <= 5, "the entries below the base are already compacted");
 }

@@ -68,7 +68,6 @@ impl Identities {
             |id| id == leader || name_at(id).zip(name_at(leader)).is_some_and(|(a, b)| !a.is_disjoint(b));
         self.expected_founders.is_empty()
             || self.expected_founders.iter().copied().any(shares_group)
-            || self.peer(leader).is_some_and(KnownPeer::runs_earlier_build)
             || self.has_expected_group(leader) == Some(true)
     }
 

@@ -185,14 +185,10 @@ impl Identities {
     }
 
     /// Keeps the introduction of the present disk of `from`. Call [`follow_log`](Self::follow_log) afterwards.
-    pub(crate) fn keep_introduction(&mut self, from: NodeId, introduction: Introduction) {
+    pub(crate) fn keep_introduction(&mut self, from: NodeId, introduction: Box<Introduction>) {
         let peer = self.peer_mut(from);
-        if peer.runs_earlier_build() {
-            // The transport could not say which build the peer runs.
-            peer.end_earlier_build();
-        }
         peer.campaigned_in = introduction.campaigned_in;
-        peer.introduction = Some(Box::new(introduction));
+        peer.introduction = Some(introduction);
     }
 
     /// Judges all introductions again, after one of them or the log's configurations have changed. `installing` is the
@@ -232,7 +228,7 @@ impl Identities {
 
     /// Returns whether `id` is no voter with a known disk, and has not said to which founding it belongs.
     pub(crate) fn is_stranger(&self, id: NodeId, configuration: &Configuration) -> bool {
-        let is_known = |peer: &super::KnownPeer| peer.introduction.is_some() || peer.runs_earlier_build();
+        let is_known = |peer: &super::KnownPeer| peer.introduction.is_some();
         let is_counted = || configuration.is_voter(id) && self.check_disk(id, configuration).is_ok();
         self.compares_foundings && !self.peer(id).is_some_and(is_known) && !is_counted()
     }

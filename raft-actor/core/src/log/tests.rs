@@ -27,16 +27,16 @@ fn any_log_steps() -> impl Strategy<Value = Vec<(u64, u8)>> {
 proptest! {
     #[test]
     fn log_behaves_like_a_vec(
-        base in 0..5_u64, steps in any_log_steps(), cut in 0..45_u64, purge in 0..45_u64,
+        base in 0..5_u64, steps in any_log_steps(), cut in 0..45_u64, compact in 0..45_u64,
         probe in 0..50_u64, term in 0..20_u64, bytes_max in 0..3000_u64
     ) {
         let (mut log, mut list) = log_with_model(base, &steps);
         let through = LogIndex::new(cut.max(base));
         log.truncate_after(through);
         list.retain(|(position, _)| position.index <= through);
-        let purge = LogIndex::new(purge).min(log.last().index);
-        log.purge(purge);
-        if let Some(gone) = list.iter().rposition(|(position, _)| position.index <= purge) {
+        let compact = LogIndex::new(compact).min(log.last().index);
+        log.compact(compact);
+        if let Some(gone) = list.iter().rposition(|(position, _)| position.index <= compact) {
             prop_assert_eq!(log.base(), list[gone].0);
             list.drain(..=gone);
         }
@@ -64,7 +64,7 @@ proptest! {
         let within = |from: &LogIndex| list.iter().filter(|(p, _)| p.index > *from && p.index <= probe).map(|(_, b)| b).sum::<u64>();
         let mut starts = std::iter::successors(Some(log.base().index), |index| Some(index.next()));
         let start = starts.find(|from| within(from) <= bytes_max);
-        prop_assert_eq!(Some(log.purge_point_keeping(bytes_max, probe)), start);
+        prop_assert_eq!(Some(log.compaction_point_keeping(bytes_max, probe)), start);
 
         let all: u64 = list.iter().filter(|(position, _)| position.index > probe).map(|(_, bytes)| bytes).sum();
         prop_assert_eq!(log.bytes_between(probe, log.last().index), all);
@@ -103,10 +103,10 @@ fn appending_with_a_gap_panics() {
 }
 
 #[test]
-fn purge_keeps_configuration_and_its_position() {
+fn compact_keeps_configuration_and_its_position() {
     let mut log = log_with_configurations();
     log.append(&entries(4, &[1, 1]));
-    log.purge(LogIndex::new(4));
+    log.compact(LogIndex::new(4));
     assert_eq!(log.base(), at(1, 4));
     assert_eq!(log.configured_at(), at(1, 2));
     assert_eq!(log.configuration_entry(), (LogIndex::new(2), &configuration([2, 3, 4])));
@@ -114,16 +114,16 @@ fn purge_keeps_configuration_and_its_position() {
     let payload = Payload::Configuration(Box::new(configuration([5])));
     log.push(&Entry { position: at(2, 6), payload });
     log.truncate_after(LogIndex::new(5));
-    assert_eq!(log.configuration(), &configuration([2, 3, 4]), "the configuration is rolled back to the purged one");
-    log.purge(LogIndex::new(2));
-    assert_eq!(log.base(), at(1, 4), "purging purged entries changes nothing");
+    assert_eq!(log.configuration(), &configuration([2, 3, 4]), "the configuration is rolled back to the compacted one");
+    log.compact(LogIndex::new(2));
+    assert_eq!(log.base(), at(1, 4), "compacting compacted entries changes nothing");
 }
 
 #[test]
-fn purged_log_equals_log_that_began_there() {
+fn compacted_log_equals_log_that_began_there() {
     let mut log = Log::new(LogPosition::ZERO, configuration([1]));
     log.append(&entries(1, &[1, 2, 2, 2, 3]));
-    log.purge(LogIndex::new(3));
+    log.compact(LogIndex::new(3));
     let mut read = Log::new(at(2, 3), configuration([1]));
     read.append(&entries(4, &[2, 3]));
     let snapshot =

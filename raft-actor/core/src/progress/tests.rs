@@ -216,7 +216,7 @@ fn unreachable_peer_is_paused_until_it_replies() {
 }
 
 #[test]
-fn peer_behind_purge_waits_for_snapshot() {
+fn peer_behind_compaction_waits_for_snapshot() {
     let mut peer = Peer::of(&[]);
     peer.log = Log::new(at(3, 50), Configuration::default());
     peer.log.append(&entries(51, &[3, 3]));
@@ -226,12 +226,12 @@ fn peer_behind_purge_waits_for_snapshot() {
     assert_eq!((peer.progress.status().state, peer.send()), (PeerState::Snapshot, None));
 }
 
-/// Returns a peer that lags behind: it holds the first three of six entries, and the leader has purged the first five.
-fn peer_behind_purge() -> Peer {
+/// Returns a peer that lags behind: it holds the first three of six entries, and the leader has compacted the first five.
+fn peer_behind_compaction() -> Peer {
     let mut peer = Peer::streaming(&[1, 1]);
     peer.append(3);
     assert_eq!(peer.send(), Some((3, 6)));
-    peer.log.purge(LogIndex::new(5));
+    peer.log.compact(LogIndex::new(5));
     peer
 }
 
@@ -251,16 +251,16 @@ fn send_snapshot(peer: &mut Peer, covered: u64) -> u64 {
 }
 
 #[test]
-fn purging_in_flight_entries_does_not_lose_them() {
-    let mut peer = peer_behind_purge();
-    assert!(!wants_snapshot(&mut peer), "the purged entries are already in flight");
+fn compacting_in_flight_entries_does_not_lose_them() {
+    let mut peer = peer_behind_compaction();
+    assert!(!wants_snapshot(&mut peer), "the compacted entries are already in flight");
     assert!(peer.acknowledge(6, peer.last_round.get()));
     assert_eq!(peer.progress.state, PeerState::Replicate);
 }
 
 #[test]
-fn peer_behind_purge_is_sent_one_snapshot() {
-    let mut peer = peer_behind_purge();
+fn peer_behind_compaction_is_sent_one_snapshot() {
+    let mut peer = peer_behind_compaction();
     peer.progress.mark_unreachable(peer.last_round);
     assert!(!wants_snapshot(&mut peer), "the peer is unreachable");
     assert!(!peer.acknowledge(3, 1), "the peer replies again");
@@ -280,7 +280,7 @@ fn peer_behind_purge_is_sent_one_snapshot() {
 
 #[test]
 fn snapshot_that_does_not_arrive_is_sent_again() {
-    let mut peer = peer_behind_purge();
+    let mut peer = peer_behind_compaction();
     peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     send_snapshot(&mut peer, 5);
@@ -292,7 +292,7 @@ fn snapshot_that_does_not_arrive_is_sent_again() {
 
 #[test]
 fn peer_with_older_snapshot_gets_the_newest() {
-    let mut peer = peer_behind_purge();
+    let mut peer = peer_behind_compaction();
     peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     let round = send_snapshot(&mut peer, 5);
@@ -304,13 +304,13 @@ fn peer_with_older_snapshot_gets_the_newest() {
 }
 
 #[test]
-fn peer_overtaken_by_purge_gets_next_snapshot() {
-    let mut peer = peer_behind_purge();
+fn peer_overtaken_by_compaction_gets_next_snapshot() {
+    let mut peer = peer_behind_compaction();
     peer.progress.mark_unreachable(peer.last_round);
     peer.acknowledge(3, 1);
     let round = send_snapshot(&mut peer, 5);
     peer.append(2);
-    peer.log.purge(LogIndex::new(7));
+    peer.log.compact(LogIndex::new(7));
     assert!(peer.acknowledge(5, round));
     let round = send_snapshot(&mut peer, 8);
     assert!(peer.acknowledge(8, round));

@@ -80,7 +80,7 @@ impl Raft {
 
     /// Returns when this leader's lease ends, by its own clock (dissertation 6.4.1). Until then, any state that contains
     /// all entries through [`commit`](Self::commit) may answer a read, as for
-    /// [`Input::ReadByLease`](crate::Input::ReadByLease). The next step may extend the lease, or end it early. `None` if
+    /// [`ReadKind::ByLease`](crate::ReadKind::ByLease). The next step may extend the lease, or end it early. `None` if
     /// there is no lease.
     pub fn lease_until(&self) -> Option<Time> {
         let RoleState::Leader(leader) = &self.role else { return None };
@@ -207,7 +207,7 @@ impl Raft {
     }
 
     /// Returns whether the state machine applies committed entries, that is, unless the node has reported
-    /// [`LocalChange::CannotApply`](crate::LocalChange::CannotApply). A member that cannot apply does not lead.
+    /// [`MachineInput::CannotApply`](crate::MachineInput::CannotApply). A member that cannot apply does not lead.
     pub fn can_apply(&self) -> bool {
         self.common.can_apply
     }

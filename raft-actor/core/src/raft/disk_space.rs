@@ -26,7 +26,7 @@ impl Raft {
         self.log().bytes_between(self.log().base().index, self.applied())
     }
 
-    /// Returns how much space the storage has for more entries, as the node last [reported](crate::LocalChange::DiskSpace) it.
+    /// Returns how much space the storage has for more entries, as the node last [reported](crate::DiskInput::Space) it.
     pub fn disk_space(&self) -> DiskSpace {
         self.common.space.level
     }

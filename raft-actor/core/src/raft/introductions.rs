@@ -4,7 +4,7 @@ use super::Raft;
 use crate::role::RoleState;
 use crate::{
     DirectoryId, Effects, Entries, Entry, Introduction, IntroductionRules, LogIndex, LogPosition, Message, NodeId,
-    Payload, SenderObjection, Term, Time,
+    Payload, SenderObjection, Term,
 };
 
 impl Raft {
@@ -58,18 +58,6 @@ impl Raft {
         self.vote() == Some(self.id()) && self.common.outbox.is_hard_state_durable()
     }
 
-    /// Processes an introduction from the disk with which `from` was last [met](crate::Input::Met). It is a
-    /// [`step`](Self::step) like any other.
-    pub fn step_introduction(&mut self, now: Time, from: NodeId, introduction: Introduction, effects: &mut Effects) {
-        let Some(first_effect) = self.begin_step(now, effects) else { return };
-        if from != self.id() {
-            self.common.identities.keep_introduction(from, introduction);
-            self.common.update_identities();
-            self.act_on_identities(effects);
-        }
-        self.end_step(Ok(()), effects, first_effect);
-    }
-
     /// Founds the group if all founders agree now. Lets a leader record the founders that it knows now.
     pub(super) fn act_on_identities(&mut self, effects: &mut Effects) {
         let common = &mut self.common;
@@ -101,7 +89,7 @@ impl Raft {
         self.common.identities.has_expected_group(peer)
     }
 
-    /// Returns the disk with which `peer` was last [met](crate::Input::Met).
+    /// Returns the disk with which `peer` was last [met](crate::IdentityInput::Met).
     pub fn disk_of(&self, peer: NodeId) -> Option<DirectoryId> {
         self.common.identities.present_disk(peer)
     }

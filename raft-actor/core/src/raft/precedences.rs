@@ -5,7 +5,7 @@ use crate::role::RoleState;
 use crate::{NodeId, Precedence};
 
 impl Raft {
-    /// Returns the precedence of this member or of another one. The node has to [pass on](crate::LocalChange::Precedence) the
+    /// Returns the precedence of this member or of another one. The node has to [pass on](crate::PeerInput::Precedence) the
     /// reports of the others. While its own is not the [highest](Precedence::HIGHEST), it has to report that to all members, once in an
     /// election timeout in which it gets messages.
     #[inline]

@@ -6,7 +6,7 @@ use crate::snapshot_install::SnapshotInstall;
 use crate::{Effect, Effects, LogIndex, LogPosition, SnapshotMeta, compaction};
 
 impl Raft {
-    /// Returns whether the next snapshot [waits](crate::LocalChange::PostponeSnapshots) for a larger log.
+    /// Returns whether the next snapshot [waits](crate::SnapshotInput::Postpone) for a larger log.
     pub fn is_snapshot_postponed(&self) -> bool {
         let common = &self.common;
         common.compaction.is_postponed(&common.settings, common.log(), common.applied)
@@ -115,11 +115,12 @@ impl Raft {
             RoleState::Follower(_) | RoleState::Candidate(_) => (None, None),
         };
         let covered = common.compaction.snapshot_position().index;
-        let through = compaction::purge_through(common.log(), &common.settings, covered, needed_after);
+        let through = compaction::compact_through(common.log(), &common.settings, covered, needed_after);
         let is_kept = |index: &LogIndex| common.compaction.keeps_for_transfer(&common.settings, common.log(), *index);
         let through = transferred.filter(is_kept).map_or(through, |index| index.min(through));
-        let for_space = common.compaction.tail_bytes_max.map(|bytes| common.log().purge_point_keeping(bytes, covered));
-        common.purge(through.max(for_space.unwrap_or(through)), effects);
+        let for_space =
+            common.compaction.tail_bytes_max.map(|bytes| common.log().compaction_point_keeping(bytes, covered));
+        common.compact(through.max(for_space.unwrap_or(through)), effects);
     }
 
     /// Returns the newest durable snapshot of this member.

@@ -5,13 +5,14 @@ mod leadership;
 
 use crate::testing::*;
 use crate::*;
+use crate::{IdentityInput, Input};
 
 #[test]
 fn member_waits_until_suffrage_is_granted() {
     let mut raft = Raft::new(StartState { suffrage: false, ..start(1, [1], &[]) });
     assert!(step(&mut raft, Time::from_millis(500), Input::Deadline).is_empty());
     assert_eq!(raft.role(), Role::Follower);
-    step(&mut raft, Time::from_millis(500), Input::SuffrageGranted);
+    step(&mut raft, Time::from_millis(500), Input::Identity(IdentityInput::MayVote));
     assert_eq!(raft.next_deadline(), Time::from_millis(500));
     step(&mut raft, Time::from_millis(500), Input::Deadline);
     assert_eq!(raft.role(), Role::Candidate);
@@ -41,7 +42,7 @@ fn new_disk_of_founder_is_quiescent_when_it_acknowledges_that() {
     state.settings.rest_after_ms = 1000;
     let mut raft = Raft::new(state);
     let now = Time::from_millis(1);
-    raft.step_local(now, LocalChange::Joined(true), &mut Effects::new());
+    raft.step(now, Input::Identity(IdentityInput::Joined(true)), &mut Effects::new());
     let last =
         AppendEntries { commit: LogIndex::new(1), rest: true, ..append_entries(1, at(1, 1), Entries::default()) };
     let effects = step(&mut raft, now, received(1, Message::AppendEntries(last)));
@@ -59,7 +60,11 @@ fn blank_member_follows_another_founding_in_the_same_term() {
         let now = Time::from_millis(1);
         let probe = AppendEntries { commit: LogIndex::new(9), ..append_entries(2, at(0, 0), Entries::default()) };
         for (leader, disk, append) in [(1, 11, probe), (second, 22, append_entries(2, at(0, 0), entries(1, &[2])))] {
-            step(&mut raft, now, Input::Met { peer: id(leader), directory: DirectoryId(disk) });
+            step(
+                &mut raft,
+                now,
+                Input::Identity(IdentityInput::Met { peer: id(leader), directory: DirectoryId(disk) }),
+            );
             step(&mut raft, now, received(leader, Message::AppendEntries(append)));
         }
         assert_eq!((raft.leader(), raft.log().last().index.get(), raft.commit().get()), (Some(id(second)), 1, 0));

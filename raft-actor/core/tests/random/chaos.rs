@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    Configuration, Entry, Input, LogPosition, NodeId, Payload, ProposalId, ReadId, Role, Time, TransferOutcome,
+    Configuration, Entry, Input, LogPosition, NodeId, Payload, PeerInput, ProposalId, ReadId, ReadKind, Role, Time,
+    TransferOutcome,
 };
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -331,11 +332,11 @@ impl FaultyCluster {
 
     fn read(&mut self, n: u64) {
         let input = if self.leases.wants_lease() {
-            Input::ReadByLease { id: self.cluster.new_lease_read_id() }
+            Input::Read { id: self.cluster.new_lease_read_id(), kind: ReadKind::ByLease }
         } else {
-            Input::Read { id: self.cluster.new_read_id() }
+            Input::Read { id: self.cluster.new_read_id(), kind: ReadKind::AskAll }
         };
-        if let Input::Read { id } | Input::ReadByLease { id } = input {
+        if let Input::Read { id, .. } = input {
             self.asked.insert(id, node(n));
         }
         self.cluster.step(node(n), input);
@@ -377,8 +378,14 @@ impl FaultyCluster {
         let peer = self.random_member();
         if self.random_chance(self.mix.unreachable) && self.is_up(n) && n != peer {
             let is_closed = self.random_chance(500);
-            self.cluster
-                .step(node(n), if is_closed { Input::HungUp(node(peer)) } else { Input::Unreachable(node(peer)) });
+            self.cluster.step(
+                node(n),
+                if is_closed {
+                    Input::Peer(PeerInput::PeerProcessEnded(node(peer)))
+                } else {
+                    Input::Peer(PeerInput::Unreachable(node(peer)))
+                },
+            );
         }
         if self.random_chance(self.mix.unreachable) && n != peer && self.is_up(n) && self.is_up(peer) {
             let leader = self.cluster.status(n);
@@ -466,7 +473,7 @@ impl FaultyCluster {
             ("snapshots_given_up", " with its snapshot"),
             ("snapshots_dropped", " drops the snapshot "),
             ("snapshots_installed", " loads the snapshot "),
-            ("purges", " purge through "),
+            ("compacts", " compact through "),
             ("resets", " reset to "),
             ("crashes_before_a_reset", " resets its log to "),
         ] {

@@ -7,7 +7,7 @@ const USUAL: &str = "dropped duplicated reordered partitions crashes torn_writes
     leaders committed reads_served reads_served_by_lease reads_refused \
     changes changes_refused changes_rolled_back crashes_in_a_change leaders_removed \
     told_to_campaign transfers transfers_timed_out transfers_refused \
-    snapshots_taken snapshots_failed snapshots_sent snapshots_given_up snapshots_dropped purges resets";
+    snapshots_taken snapshots_failed snapshots_sent snapshots_given_up snapshots_dropped compacts resets";
 /// The events that 150 runs must show.
 const RARE: &str = "void_orders changes_taken_over crashes_before_a_reset";
 

@@ -1,6 +1,6 @@
 //! Snapshots in random runs.
 
-use raft_actor_core::{Input, Settings};
+use raft_actor_core::{Input, Settings, SnapshotInput};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 
@@ -55,7 +55,11 @@ impl FaultyCluster {
             return;
         }
         if self.random_chance(self.mix.snapshots.ask) {
-            let input = if self.rng.random_bool(0.25) { Input::SnapshotLost } else { Input::TakeSnapshot };
+            let input = if self.rng.random_bool(0.25) {
+                Input::Snapshot(SnapshotInput::Lost)
+            } else {
+                Input::Snapshot(SnapshotInput::Requested)
+            };
             self.cluster.step(id, input);
         }
         if self.random_chance(self.mix.snapshots.give_up) {

@@ -1,6 +1,6 @@
 //! A change that has waited for future voters becomes joint only if enough voters are present then.
 
-use raft_actor_core::Role;
+use raft_actor_core::{Input, LeaderInput, Role};
 
 use crate::support::{Cluster, ClusterSetup, node};
 
@@ -9,7 +9,7 @@ use crate::support::{Cluster, ClusterSetup, node};
 #[test]
 fn change_does_not_go_joint_after_needed_voter_dies() {
     let mut cluster: Cluster = ClusterSetup::of(3).joining(4).start();
-    cluster.change_locally(1, raft_actor_core::LocalChange::CheckPresenceBeforePromotions);
+    cluster.change_locally(1, Input::Leader(LeaderInput::CheckPresenceBeforePromotions));
     cluster.elect(1);
     cluster.run(200);
     cluster.crash(4);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use raft_actor_core::{LocalChange, Message, Role};
+use raft_actor_core::{Input, LeaderInput, Message, Role};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::{Cluster, ClusterSetup, node};
@@ -20,7 +20,7 @@ fn role_with_blocked_entries(voters: u64, near: &[u64]) -> Role {
             });
             cluster.deliver_round() > 0
         } {}
-        cluster.change_locally(1, LocalChange::CheckReplication);
+        cluster.change_locally(1, Input::Leader(LeaderInput::CheckReplication));
         if cluster.role(1) != Role::Leader {
             break;
         }

@@ -1,12 +1,12 @@
 //! The read of a client first asks the follower that has confirmed the last one.
 
-use raft_actor_core::{LocalChange, ReadId};
+use raft_actor_core::{Input, ReadId, ReadKind};
 
 use crate::support::{Cluster, term};
 
 fn read_for_client(cluster: &mut Cluster) -> ReadId {
     let id = cluster.new_read_id();
-    cluster.change_locally(1, LocalChange::ClientRead { id });
+    cluster.change_locally(1, Input::Read { id, kind: ReadKind::AskNearest });
     id
 }
 

@@ -1,6 +1,6 @@
 //! The request of a follower confirms its own read, if the follower and the leader are a quorum.
 
-use raft_actor_core::{DirectoryId, Input, LocalChange, Role};
+use raft_actor_core::{DirectoryId, IdentityInput, Input, ReadKind, Role};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::{Cluster, ClusterSetup, index, log_of_terms, node, term};
@@ -62,7 +62,7 @@ fn replaced_disk_confirms_no_read() {
     cluster.change_membership(1, &[1, 2, 3], &[]);
     cluster.run(300);
     assert!(is_answered_at_once(&mut cluster, 3));
-    cluster.input(node(1), Input::Met { peer: node(3), directory: DirectoryId(31) });
+    cluster.input(node(1), Input::Identity(IdentityInput::Met { peer: node(3), directory: DirectoryId(31) }));
     assert!(!is_answered_at_once(&mut cluster, 3));
 }
 
@@ -82,6 +82,6 @@ fn follower_gets_no_read_index_before_the_no_op_commits() {
 fn follower_refuses_the_read_of_another() {
     let mut cluster = Cluster::led_by_1(3);
     let id = cluster.new_read_id();
-    cluster.change_locally(2, LocalChange::FollowerRead { id, from: node(3), term: term(1) });
+    cluster.change_locally(2, Input::Read { id, kind: ReadKind::ForFollower { from: node(3), term: term(1) } });
     assert_eq!(cluster.reads.get(&id), Some(&ReadOutcome::Refused));
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use raft_actor_core::{Configuration, Effect, Input, IntroductionRules, Message, NodeId, Raft, Role, Time};
+use raft_actor_core::{
+    Configuration, Effect, IdentityInput, Input, IntroductionRules, Message, NodeId, Raft, Role, Time,
+};
 
 use crate::support::member::Member;
 use crate::support::{ClusterSetup, index, node};
@@ -93,9 +95,10 @@ impl Founders {
     fn introduce(&mut self, from: u64, to: u64) {
         let now = self.now;
         let directory = self.members[&from].directory.expect("it has a disk");
-        self.input(to, Input::Met { peer: node(from), directory });
+        self.input(to, Input::Identity(IdentityInput::Met { peer: node(from), directory }));
         let theirs = self.raft(from).introduction(node(to)).expect("its log is durable");
-        self.member(to).run_step(now, |core, now, effects| core.step_introduction(now, node(from), theirs, effects));
+        let introduced = IdentityInput::Introduced { from: node(from), introduction: Box::new(theirs) };
+        self.member(to).step(now, Input::Identity(introduced));
         self.sync(to);
     }
 

@@ -1,7 +1,7 @@
 //! Members whose disks have no space for more entries. A write that fails ends a member, so it has to stop taking
 //! commands before that, and keep its vote (etcd #2819).
 
-use raft_actor_core::{DiskSpace, FollowerNotice, LocalChange, Role, Term, TransferOutcome, TransferRefusal};
+use raft_actor_core::{DiskSpace, FollowerNotice, Input, PeerInput, Role, Term, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
 use crate::support::single_node::pre_vote_reply;
@@ -54,7 +54,7 @@ fn late_denial_of_pre_vote_is_not_a_full_disk() {
 fn each_notice_has_one_meaning_and_counts_only_in_its_term() {
     let mut cluster = led_by_node_1(3);
     let term = cluster.term(1);
-    let from_3 = |term, notice| LocalChange::FollowerNotice { from: node(3), term, notice };
+    let from_3 = |term, notice| Input::Peer(PeerInput::FollowerNotice { from: node(3), term, notice });
     let transfer = cluster.transfer(1, Some(3));
     cluster.receive(1, 3, pre_vote_reply(term.get(), false));
     cluster.change_locally(1, from_3(Term::ZERO, FollowerNotice::CannotLead));

@@ -2,7 +2,7 @@
 //! one voter less until then.
 
 use raft_actor_core::{
-    AppendEntriesReply, AppendOutcome, DamageId, Input, Message, PreVoteReply, RequestVoteReply, Round,
+    AppendEntriesReply, AppendOutcome, DamageId, Input, Message, PeerInput, PreVoteReply, RequestVoteReply, Round,
 };
 
 use crate::log_repair::cluster_with_damaged_n3;
@@ -46,7 +46,7 @@ fn crash_at_end_of_repair_heals_without_writes() {
     assert!(cluster.leader().is_some(), "two undamaged servers elect a leader");
 }
 
-/// The leader's snapshot covers its whole log, and all entries are purged.
+/// The leader's snapshot covers its whole log, and all entries are compacted.
 #[test]
 fn damaged_member_gets_snapshot_without_writes() {
     let setup = ClusterSetup::of(3).settings(|settings| {
@@ -58,7 +58,7 @@ fn damaged_member_gets_snapshot_without_writes() {
     cluster.member_mut(3).snapshots.held = true;
     cluster.propose_all(1, &["a", "b", "c"]);
     cluster.run(300);
-    assert_eq!(cluster.status(1).base, cluster.status(1).last, "the leader has purged all of its log");
+    assert_eq!(cluster.status(1).base, cluster.status(1).last, "the leader has compacted all of its log");
     cluster.crash(3);
     cluster.member_mut(3).snapshots.held = false;
     cluster.damage(3, 1);
@@ -79,7 +79,7 @@ fn damaged_member_of_a_quiescent_group_is_repaired() {
     cluster.crash(3);
     cluster.damage(3, 1);
     cluster.restart(3);
-    cluster.input(1.into(), Input::Unreachable(3.into()));
+    cluster.input(1.into(), Input::Peer(PeerInput::Unreachable(3.into())));
     cluster.run(2_000);
     assert!(!cluster.is_damaged(3));
     assert!(cluster.status(1).rests && cluster.status(3).rests, "the group is quiescent again");

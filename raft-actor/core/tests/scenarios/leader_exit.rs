@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, LeaseReadSettings, Message};
+use raft_actor_core::{Input, LeaseReadSettings, Message, PeerInput};
 
 use crate::support::{Cluster, ClusterSetup, Packet, node, voters};
 
@@ -23,7 +23,7 @@ fn end_process(cluster: &mut Cluster, n: u64) {
 }
 
 fn close_connection(cluster: &mut Cluster, n: u64, by: u64) {
-    cluster.input(node(n), Input::HungUp(node(by)));
+    cluster.input(node(n), Input::Peer(PeerInput::PeerProcessEnded(node(by))));
     cluster.settle();
 }
 
@@ -137,7 +137,7 @@ fn pre_votes_that_cross_elect_the_earlier_follower() {
     let mut cluster = led_by_1(None);
     let term = cluster.term(1);
     cluster.crash(1);
-    [2, 3].into_iter().for_each(|n| cluster.input(node(n), Input::HungUp(node(1))));
+    [2, 3].into_iter().for_each(|n| cluster.input(node(n), Input::Peer(PeerInput::PeerProcessEnded(node(1)))));
     cluster.advance_time(6, false);
     cluster.settle();
     assert_eq!((cluster.leaders(), cluster.term(2)), (vec![2], term.next()));

@@ -1,6 +1,6 @@
 //! Reads by lease (dissertation 6.4.1).
 
-use raft_actor_core::{Effect, Input, LeaseReadSettings, ReadId, Role};
+use raft_actor_core::{Effect, Input, LeaseReadSettings, ReadId, ReadKind, Role};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::{ClusterSetup, SingleNode, index, node, voters};
@@ -40,7 +40,7 @@ fn lease_length_comes_from_configuration() {
 #[test]
 fn reads_ask_a_majority_without_leases() {
     let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
-    leader.input(Input::ReadByLease { id: ReadId(1) });
+    leader.input(Input::Read { id: ReadId(1), kind: ReadKind::ByLease });
     assert!(!leader.take_sent_appends().is_empty(), "it asks");
     let is_answered = leader.effects().iter().any(|effect| matches!(effect, Effect::ReadReady { .. }));
     assert!(!is_answered);

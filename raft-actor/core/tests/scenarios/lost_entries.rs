@@ -143,9 +143,9 @@ fn loss_beyond_leaders_knowledge_is_repaired() {
     assert_eq!(cluster.log(3), cluster.log(1));
 }
 
-/// The leader purges the entries that its snapshot covers, so the follower needs the snapshot.
+/// The leader compacts the entries that its snapshot covers, so the follower needs the snapshot.
 #[test]
-fn follower_that_lost_purged_entries_gets_a_snapshot() {
+fn follower_that_lost_compacted_entries_gets_a_snapshot() {
     let setup = ClusterSetup::of(3).settings(|settings| {
         settings.snapshot_entries = 2;
         settings.log_tail_entries = 0;

@@ -1,6 +1,6 @@
 //! A leader that chooses its successor prefers higher priorities.
 
-use raft_actor_core::{LocalChange, Precedence};
+use raft_actor_core::{Input, PeerInput, Precedence};
 
 use crate::support::{Cluster, ClusterSetup, node};
 
@@ -10,7 +10,7 @@ fn with_low_priority(low: u64) -> Cluster {
     cluster.run(30);
     let mut precedence = Precedence::HIGHEST;
     precedence.priority = 2;
-    cluster.change_locally(1, LocalChange::Precedence { from: node(low), precedence });
+    cluster.change_locally(1, Input::Peer(PeerInput::Precedence { from: node(low), precedence }));
     cluster
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, LeaseReadSettings, Message, ReadId};
+use raft_actor_core::{Input, LeaseReadSettings, Message, PeerInput, ReadId};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::single_node::{pre_vote, request_vote};
@@ -48,7 +48,7 @@ fn is_answered(cluster: &Cluster, read: ReadId) -> bool {
 }
 
 fn report_host_silent(cluster: &mut Cluster, n: u64, host: u64) {
-    cluster.input(node(n), Input::HostSilent(node(host)));
+    cluster.input(node(n), Input::Peer(PeerInput::HostSilent(node(host))));
     cluster.settle();
 }
 
@@ -142,10 +142,10 @@ fn isolated_quiescent_leader_steps_down() {
 /// follower that stopped being quiescent would wait for one in vain, and then campaign.
 #[test]
 fn unreachable_follower_wakes_no_other_follower() {
-    for loss_of in [Input::Unreachable, Input::HungUp] {
+    for loss_of in [PeerInput::Unreachable, PeerInput::PeerProcessEnded] {
         let after_loss = |n, peer| {
             let mut cluster = quiescent_cluster();
-            cluster.input(node(n), loss_of(node(peer)));
+            cluster.input(node(n), Input::Peer(loss_of(node(peer))));
             cluster
         };
         let mut cluster = after_loss(2, 3);
@@ -232,7 +232,7 @@ fn lagging_or_absent_member_prevents_quiescence() {
 #[test]
 fn host_silence_does_not_reset_leader_contact() {
     let mut cluster = quiescent_cluster();
-    cluster.input(node(1), Input::Stirred);
+    cluster.input(node(1), Input::Woken);
     cluster.run(90);
     assert!(cluster.raft(2).is_quiescent());
     let heard = cluster.now;
@@ -304,7 +304,7 @@ fn no_election_during_quiescent_leaders_lease() {
 fn follower_waits_full_timeout_after_leader_contact() {
     for seed in 0..50 {
         let mut cluster = quiescent_cluster_with(None, seed);
-        cluster.input(node(1), Input::Stirred);
+        cluster.input(node(1), Input::Woken);
         cluster.run(1);
         assert!(!cluster.raft(2).is_quiescent(), "the leader's heartbeat has woken the follower");
         while !cluster.raft(2).is_quiescent() {

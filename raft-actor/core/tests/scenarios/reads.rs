@@ -1,6 +1,6 @@
 //! Linearizable reads (§8, dissertation 6.4).
 
-use raft_actor_core::{Effect, Input, ReadId, Role};
+use raft_actor_core::{Effect, Input, ReadId, ReadKind, Role};
 
 use crate::support::cluster::ReadOutcome;
 use crate::support::{Cluster, ClusterSetup, SingleNode, index, log_of_terms, node};
@@ -68,7 +68,7 @@ fn deposed_leader_refuses_its_reads() {
 fn concurrent_reads_share_a_round() {
     let mut leader = SingleNode::leader(&ClusterSetup::of(3), 3);
     for read in 0..100 {
-        leader.input(Input::Read { id: ReadId(read) });
+        leader.input(Input::Read { id: ReadId(read), kind: ReadKind::AskAll });
     }
     let sent = leader.take_sent_appends().len();
     assert!(sent <= 6, "100 reads caused {sent} messages");

@@ -1,7 +1,7 @@
 //! Messages that arrive late or twice, or that refer to overwritten entries.
 
 use bytes::Bytes;
-use raft_actor_core::{Commands, Input, Message, ProposalOutcome};
+use raft_actor_core::{Commands, Input, Message, PeerInput, ProposalOutcome};
 
 use crate::support::single_node::append;
 use crate::support::{Cluster, ClusterSetup, Packet, SingleNode, at, entry, index, log_of_terms, node};
@@ -120,11 +120,11 @@ fn reconnected_server_gets_only_missing_entries() {
         cluster.crash(3);
         cluster.elect(1);
         if reported {
-            cluster.input(node(1), Input::Unreachable(node(3)));
+            cluster.input(node(1), Input::Peer(PeerInput::Unreachable(node(3))));
         }
         cluster.run(500);
         if reported {
-            cluster.input(node(1), Input::Unreachable(node(3)));
+            cluster.input(node(1), Input::Peer(PeerInput::Unreachable(node(3))));
         }
         cluster.restart(3);
         let sent = count_entries_sent(&mut cluster, 3, 1000);

@@ -1,7 +1,7 @@
 //! The build of a member does not understand a committed command, so its state machine applies no more entries. Such a
 //! member is a good follower, but must not lead, because writes would wait for it in vain.
 
-use raft_actor_core::{LocalChange, Role, TransferOutcome, TransferRefusal};
+use raft_actor_core::{Input, MachineInput, Role, TransferOutcome, TransferRefusal};
 
 use crate::led_by_node_1;
 use crate::support::{Cluster, ClusterSetup, node};
@@ -115,7 +115,7 @@ fn leader_unable_to_apply_asks_again_while_another_voter_lags() {
     cluster.cannot_apply(1);
     cluster.run(5_000);
     assert_eq!(cluster.leader(), Some(1), "n2 has refused, and n1 waits for n3");
-    cluster.change_locally(2, LocalChange::CanApply);
+    cluster.change_locally(2, Input::Machine(MachineInput::CanApply));
     cluster.run(5_000);
     assert_eq!(cluster.leader(), Some(2));
 }

@@ -1,4 +1,4 @@
-# n3 is disconnected while n4 joins, and the log entries of that change are purged. n3 learns of the change from the
+# n3 is disconnected while n4 joins, and the log entries of that change are compacted. n3 learns of the change from the
 # snapshot (Figure 13, rule 8).
 cluster 3
 joining n4

@@ -8,7 +8,7 @@ quietly run 200ms
 quietly propose n1 a b c d e
 drop n1 -> n3
 quietly settle
-# n3 lacks what n1 has purged, and n1 learns of it.
+# n3 lacks what n1 has compacted, and n1 learns of it.
 quietly deadline n1
 quietly deliver n1 -> n3
 quietly deliver n3 -> n1
@@ -45,7 +45,7 @@ run 120ms
     n2 applies 7@1 f, 8@1 g, 9@1 h, 10@1 i, 11@1 j
     n2@1 orders a snapshot
     n2 has stored its snapshot through 11@1
-    n2@1 writes w6 purge through 11
+    n2@1 writes w6 compact through 11
     n3@1 -> n1 AppendEntriesReply matched=6 r22
     n1@1 -> n3 AppendEntries prev=11@1 [] commit=11 r23
     n3@1 -> n1 AppendEntriesReply conflict at=11 hint=6@1 r23

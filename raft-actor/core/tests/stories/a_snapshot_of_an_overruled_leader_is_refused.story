@@ -6,7 +6,7 @@ quietly run 200ms
 quietly propose n1 a b c d e
 drop n1 -> n3
 quietly settle
-# n3 lacks what n1 has purged, and n1 learns of it.
+# n3 lacks what n1 has compacted, and n1 learns of it.
 quietly deadline n1
 quietly deliver n1 -> n3
 quietly deliver n3 -> n1

@@ -18,7 +18,7 @@ propose n1 d e f g h
     n1@1 -> n3 AppendEntries prev=4@1 [5@1..9@1] commit=4 r14
 drop n1 -> n3
 quietly settle
-# n3 lacks what n1 has purged, and n1 learns of it.
+# n3 lacks what n1 has compacted, and n1 learns of it.
 quietly deadline n1
 quietly deliver n1 -> n3
 quietly deliver n3 -> n1
@@ -38,7 +38,7 @@ settle
     n2 applies 5@1 d, 6@1 e, 7@1 f, 8@1 g, 9@1 h
     n2@1 orders a snapshot
     n2 has stored its snapshot through 9@1
-    n2@1 writes w6 purge through 9
+    n2@1 writes w6 compact through 9
 store n3
     n3 has stored its snapshot through 4@1
 show

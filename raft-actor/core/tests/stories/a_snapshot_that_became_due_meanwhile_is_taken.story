@@ -10,5 +10,5 @@ quietly propose n1 d e f g
 quietly run 200ms
 store n3
     n3 has stored its snapshot through 4@1
-    n3@1 writes w5 purge through 4
+    n3@1 writes w5 compact through 4
     n3@1 orders a snapshot

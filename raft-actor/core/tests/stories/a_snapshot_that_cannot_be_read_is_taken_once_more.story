@@ -1,4 +1,4 @@
-# The newest snapshot can no longer be read. No entry was applied since, and the log before it is purged. Only the
+# The newest snapshot can no longer be read. No entry was applied since, and the log before it is compacted. Only the
 # state machine holds that state, so a new snapshot is taken.
 cluster 3
 settings snapshot_entries=4 log_tail_entries=0 log_tail_bytes_max=0

@@ -8,7 +8,7 @@ quietly run 200ms
 quietly propose n1 a b c d e
 delay n1 -> n3
 quietly settle
-# n3 lacks what n1 has purged, and n1 learns of it.
+# n3 lacks what n1 has compacted, and n1 learns of it.
 quietly deadline n1
 quietly deliver n1 -> n3
 quietly deliver n3 -> n1
@@ -28,7 +28,7 @@ settle
     n2 applies 2@1 a, 3@1 b, 4@1 c, 5@1 d, 6@1 e
     n2@1 orders a snapshot
     n2 has stored its snapshot through 6@1
-    n2@1 writes w4 purge through 6
+    n2@1 writes w4 compact through 6
     n3@1 writes w3 append [2@1..6@1]
     n3@1 -> n1 AppendEntriesReply matched=6 r8
     n2@1 writes w5 append [7@1]
@@ -56,7 +56,7 @@ free-snapshots n3
     n3 has stored the snapshot through 6@1
     n3 loads the snapshot through 6@1
     n3@1 -> n1 AppendEntriesReply matched=6 r12
-    n3@1 writes w5 purge through 6
+    n3@1 writes w5 compact through 6
     n3 applies 7@1 f
 settle
 show

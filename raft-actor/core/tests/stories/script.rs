@@ -47,8 +47,8 @@
 //! ```
 use raft_actor_core::notation;
 use raft_actor_core::{
-    Configuration, DesiredMembership, Entry, Input, LeaseReadSettings, LeaseReadsChange, Message, NodeId, Payload,
-    Role, Settings, Status,
+    Configuration, DesiredMembership, Entry, IdentityInput, Input, LeaseReadSettings, LeaseReadsChange, Message,
+    NodeId, Payload, Role, Settings, SnapshotInput, Status,
 };
 
 use crate::support::network::Packet;
@@ -225,7 +225,7 @@ impl StoryRunner {
             ["damage", n, through] => self.cluster().damage(id(n), through.parse().expect("an index")),
             ["grant-suffrage", n] => {
                 self.cluster().member_mut(id(n)).suffrage = true;
-                self.cluster().input(node(id(n)), Input::SuffrageGranted);
+                self.cluster().input(node(id(n)), Input::Identity(IdentityInput::MayVote));
             }
             ["show"] => self.show_members(),
             ["configurations"] => self.show_configurations(),
@@ -275,8 +275,8 @@ impl StoryRunner {
                 self.cluster().member_mut(id(n)).machine.held = false;
                 self.cluster().work(node(id(n)));
             }
-            ["take-snapshot", n] => self.cluster().input(node(id(n)), Input::TakeSnapshot),
-            ["snapshot-lost", n] => self.cluster().input(node(id(n)), Input::SnapshotLost),
+            ["take-snapshot", n] => self.cluster().input(node(id(n)), Input::Snapshot(SnapshotInput::Requested)),
+            ["snapshot-lost", n] => self.cluster().input(node(id(n)), Input::Snapshot(SnapshotInput::Lost)),
             ["hold-snapshots", n] => self.cluster().member_mut(id(n)).snapshots.held = true,
             ["free-snapshots", n] => {
                 self.cluster().member_mut(id(n)).snapshots.held = false;

@@ -6,7 +6,7 @@ quietly run 200ms
 quietly propose n1 a b c d e
 drop n1 -> n3
 quietly settle
-# n3 lacks what n1 has purged, and n1 learns of it.
+# n3 lacks what n1 has compacted, and n1 learns of it.
 quietly deadline n1
 quietly deliver n1 -> n3
 quietly deliver n3 -> n1
@@ -31,7 +31,7 @@ settle
     n2 applies 2@1 a, 3@1 b, 4@1 c, 5@1 d, 6@1 e
     n2@1 orders a snapshot
     n2 has stored its snapshot through 6@1
-    n2@1 writes w4 purge through 6
+    n2@1 writes w4 compact through 6
     n2@1 -> n1 AppendEntriesReply matched=6 r13
     n3@1 -> n1 AppendEntriesReply matched=6 r14
 propose n1 f

@@ -208,7 +208,7 @@ impl Checker {
                 entries
             }
             LogWrite::Reset { to } => return self.check_reset(members, after, *to),
-            LogWrite::Purge { through } => return self.check_purge(members, after, *through),
+            LogWrite::Compact { through } => return self.check_compaction(members, after, *through),
         };
         let first = entries.first_index().ok_or("an empty write")?;
         let mut prev = self.ends[&after.id];

@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor_core::notation::{self, TracedMemberState};
 use raft_actor_core::{
-    DesiredMembership, Effect, Entry, Input, LocalChange, LogIndex, LogPosition, MembershipRefusal, Message, NodeId,
-    PeerState, ProposalId, ProposalOutcome, Raft, ReadId, Role, Status, Term, Time, TransferOutcome,
+    DesiredMembership, Effect, Entry, IdentityInput, Input, LogIndex, LogPosition, MembershipRefusal, Message, NodeId,
+    PeerState, ProposalId, ProposalOutcome, Raft, ReadId, ReadKind, Role, SnapshotInput, Status, Term, Time,
+    TransferOutcome,
 };
 
 use super::checker::membership::configurations;
@@ -129,7 +130,7 @@ impl Cluster {
         self.member(n).term()
     }
 
-    /// Returns the complete log of a member, durable or not. Purged entries come from its snapshot.
+    /// Returns the complete log of a member, durable or not. Compacted entries come from its snapshot.
     pub fn log(&self, n: u64) -> Vec<Entry> {
         self.member(n).history().iter().cloned().collect()
     }
@@ -164,10 +165,8 @@ impl Cluster {
     }
 
     /// Tells a member of a change at its own node, and lets it do the work that follows.
-    pub fn change_locally(&mut self, n: u64, change: LocalChange) {
-        let now = self.now;
-        let effects = self.member_mut(n).step_local(now, change);
-        self.follow_step(node(n), effects);
+    pub fn change_locally(&mut self, n: u64, input: Input) {
+        self.step(node(n), input);
         self.work(node(n));
     }
 
@@ -323,7 +322,7 @@ impl Cluster {
                 self.trace.push(format!("n{id} loads the snapshot through {position}"));
                 let verdict = self.checker.check_loaded_snapshot(id, &snapshot);
                 self.assert_ok(verdict);
-                self.step(id, Input::SnapshotInstalled(position));
+                self.step(id, Input::Snapshot(SnapshotInput::Installed(position)));
             }
         }
     }
@@ -373,14 +372,14 @@ impl Cluster {
     /// Asks for a linearizable read.
     pub fn read(&mut self, n: u64) -> ReadId {
         let id = self.new_read_id();
-        self.input(node(n), Input::Read { id });
+        self.input(node(n), Input::Read { id, kind: ReadKind::AskAll });
         id
     }
 
     /// Asks for a linearizable read that may use the lease.
     pub fn read_by_lease(&mut self, n: u64) -> ReadId {
         let id = self.new_lease_read_id();
-        self.input(node(n), Input::ReadByLease { id });
+        self.input(node(n), Input::Read { id, kind: ReadKind::ByLease });
         id
     }
 
@@ -485,7 +484,7 @@ impl Cluster {
         if let Some(directory) = directory
             && self.member_mut(to.get()).met.insert(from, directory) != Some(directory)
         {
-            self.step(to, Input::Met { peer: from, directory });
+            self.step(to, Input::Identity(IdentityInput::Met { peer: from, directory }));
         }
     }
 

@@ -11,9 +11,9 @@ use raft_actor_core::{
 pub struct DiskImage {
     /// The stored term and vote, and whether the log is marked as damaged.
     pub hard_state: HardState,
-    /// The last entry that was purged.
+    /// The last entry that was compacted.
     pub base: LogPosition,
-    /// All entries after the last purged one.
+    /// All entries after the last compacted one.
     pub entries: Vec<Entry>,
 }
 
@@ -40,7 +40,7 @@ pub struct Disk {
     pub held: bool,
 }
 
-/// Returns the position of the entry at index `at`. The log consists of `entries`, which follow the purged entry at
+/// Returns the position of the entry at index `at`. The log consists of `entries`, which follow the compacted entry at
 /// `base`.
 pub(super) fn position_in(entries: &[Entry], base: LogPosition, at: LogIndex) -> Option<LogPosition> {
     if at <= base.index {
@@ -50,7 +50,7 @@ pub(super) fn position_in(entries: &[Entry], base: LogPosition, at: LogIndex) ->
 }
 
 impl DiskImage {
-    /// Returns the position of the entry at this index, which may be the last purged one.
+    /// Returns the position of the entry at this index, which may be the last compacted one.
     pub fn position_at(&self, at: LogIndex) -> Option<LogPosition> {
         position_in(&self.entries, self.base, at)
     }
@@ -98,7 +98,7 @@ impl DiskImage {
                 let from = entries.first_index().expect("a replacement is never empty");
                 assert!(
                     from > self.base.index,
-                    "a replacement from {from} begins in the entries purged through {}",
+                    "a replacement from {from} begins in the entries compacted through {}",
                     self.base
                 );
                 let keep = usize::try_from(from.prev().since(self.base.index)).expect("a test log is short");
@@ -110,9 +110,9 @@ impl DiskImage {
                 self.base = *to;
                 self.entries = Vec::new();
             }
-            Some(LogWrite::Purge { through }) => {
-                let base = self.position_at(*through).expect("the log holds the entries that are purged");
-                assert!(base.index > self.base.index, "{through} is already purged");
+            Some(LogWrite::Compact { through }) => {
+                let base = self.position_at(*through).expect("the log holds the entries that are compacted");
+                assert!(base.index > self.base.index, "{through} is already compacted");
                 self.entries.retain(|entry| entry.position.index > *through);
                 self.base = base;
             }
@@ -192,7 +192,7 @@ impl Disk {
         let log = match log {
             Some(LogWrite::Append(all)) => Some(LogWrite::Append(cut(all))),
             Some(LogWrite::Replace(all)) => Some(LogWrite::Replace(cut(all))),
-            other @ (None | Some(LogWrite::Reset { .. } | LogWrite::Purge { .. })) => other,
+            other @ (None | Some(LogWrite::Reset { .. } | LogWrite::Compact { .. })) => other,
         };
         let is_empty = matches!(&log, Some(LogWrite::Append(cut) | LogWrite::Replace(cut)) if cut.is_empty());
         self.durable.apply(&PendingWrite { seq, hard_state, log: log.filter(|_| !is_empty) });
@@ -232,7 +232,7 @@ impl Disk {
 
     /// Returns the durable log as a member reads it at its start. `first` is the configuration before the first entry.
     pub fn log(&self, first: &Configuration) -> Log {
-        // If the beginning was purged, the configuration comes from the snapshot.
+        // If the beginning was compacted, the configuration comes from the snapshot.
         let is_whole = self.durable.base == LogPosition::ZERO;
         let first = if is_whole { first.clone() } else { Configuration::default() };
         let mut log = Log::new(self.durable.base, first);

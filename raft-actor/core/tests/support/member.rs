@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor_core::{
     AppendEntries, Configuration, DirectoryId, Effect, Effects, Entries, Input, InstallSnapshot, IntroductionRules,
-    LocalChange, LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder,
-    Settings, StartState, Status, Term, Time,
+    LogPosition, LostEntriesReport, Message, NodeId, Raft, Role, SendEntriesOrder, SendSnapshotOrder, Settings,
+    StartState, Status, Term, Time,
 };
 
 use super::disk::{Disk, DiskImage};
-use super::snapshots::{LogWithPurgedEntries, Snapshot, SnapshotStore};
+use super::snapshots::{LogWithCompactedEntries, Snapshot, SnapshotStore};
 use super::state_machine::{Machine, MachineTaskResult};
 
 /// A member of a test cluster.
@@ -187,19 +187,10 @@ impl Member {
         if let Input::Received { message: Message::InstallSnapshot(install), .. } = &input {
             self.received.insert(install.snapshot.position);
         }
-        self.run_step(now, |core, now, effects| core.step(now, input, effects))
-    }
-
-    /// Like [`step`](Self::step), for a change at the member's own node.
-    pub fn step_local(&mut self, now: Time, change: LocalChange) -> Vec<Effect> {
-        self.run_step(now, |core, now, effects| core.step_local(now, change, effects))
-    }
-
-    pub fn run_step(&mut self, now: Time, step: impl FnOnce(&mut Raft, Time, &mut Effects)) -> Vec<Effect> {
         let now = self.local_time(now);
         let core = self.core.as_mut().unwrap_or_else(|| panic!("n{} is not running", self.id));
         let mut effects = Effects::new();
-        step(core, now, &mut effects);
+        core.step(now, input, &mut effects);
         let effects: Vec<Effect> = effects.drain().collect();
         for effect in &effects {
             match effect {
@@ -268,16 +259,16 @@ impl Member {
     }
 
     /// Returns the member's complete log from the first entry on, durable or not.
-    pub fn history(&self) -> LogWithPurgedEntries<'_> {
+    pub fn history(&self) -> LogWithCompactedEntries<'_> {
         let written = self.disk.written();
         // Keep the written entries even if a stored snapshot covers more: they are replaced only when it is loaded.
         let snapshot = self.snapshots.newest.as_ref();
         let prefix = |snapshot: &&Snapshot| snapshot.meta.position.index >= written.base.index;
-        LogWithPurgedEntries::from_image(written, snapshot.filter(prefix))
+        LogWithCompactedEntries::from_image(written, snapshot.filter(prefix))
     }
 
     /// Returns the complete log that would survive a restart.
-    pub fn durable(&self) -> LogWithPurgedEntries<'_> {
-        LogWithPurgedEntries::of(self.disk.durable(), self.snapshots.newest.as_ref())
+    pub fn durable(&self) -> LogWithCompactedEntries<'_> {
+        LogWithCompactedEntries::of(self.disk.durable(), self.snapshots.newest.as_ref())
     }
 }

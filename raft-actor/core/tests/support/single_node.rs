@@ -2,7 +2,7 @@
 
 use raft_actor_core::{
     AppendEntries, AppendEntriesReply, AppendOutcome, Effect, Entry, Input, LogIndex, LogPosition, LogWrite, Message,
-    PreVote, PreVoteReply, RequestVote, RequestVoteReply, Role, Round, Status, Term, Time,
+    PreVote, PreVoteReply, RequestVote, RequestVoteReply, Role, Round, SnapshotInput, Status, Term, Time,
 };
 
 use super::member::Member;
@@ -86,7 +86,9 @@ impl SingleNode {
                 }
                 // The test decides when the snapshot becomes durable.
                 MachineTaskResult::Frozen(snapshot) => self.member.snapshots.saving = Some(snapshot),
-                MachineTaskResult::Loaded(snapshot) => self.input(Input::SnapshotInstalled(snapshot.meta.position)),
+                MachineTaskResult::Loaded(snapshot) => {
+                    self.input(Input::Snapshot(SnapshotInput::Installed(snapshot.meta.position)))
+                }
             }
         }
     }

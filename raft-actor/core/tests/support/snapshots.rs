@@ -1,4 +1,4 @@
-//! Simulated snapshots, which are always complete or missing, and logs whose purged entries are in a snapshot.
+//! Simulated snapshots, which are always complete or missing, and logs whose compacted entries are in a snapshot.
 
 use std::sync::Arc;
 
@@ -30,15 +30,15 @@ impl Snapshot {
     }
 }
 
-/// The complete log of a member from the first entry on, even if its beginning was purged.
+/// The complete log of a member from the first entry on, even if its beginning was compacted.
 #[derive(Debug, Clone, Copy)]
-pub struct LogWithPurgedEntries<'a> {
-    /// The purged entries, taken from the snapshot that covers them.
+pub struct LogWithCompactedEntries<'a> {
+    /// The compacted entries, taken from the snapshot that covers them.
     covered: &'a [Entry],
     entries: &'a [Entry],
 }
 
-impl<'a> LogWithPurgedEntries<'a> {
+impl<'a> LogWithCompactedEntries<'a> {
     /// Returns the entries that a member would have if it started from this disk and snapshot.
     pub fn of(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
@@ -51,7 +51,7 @@ impl<'a> LogWithPurgedEntries<'a> {
         }
     }
 
-    /// Returns the complete log: the purged entries come from the snapshot, all others from `image`.
+    /// Returns the complete log: the compacted entries come from the snapshot, all others from `image`.
     pub fn from_image(image: &'a DiskImage, snapshot: Option<&'a Snapshot>) -> Self {
         let all = snapshot.map_or(&[][..], |snapshot| &snapshot.entries[..]);
         let base = usize::try_from(image.base.index.get()).expect("a test log is short");

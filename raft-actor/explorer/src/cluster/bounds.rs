@@ -1,6 +1,6 @@
 //! The bounds of a search, and the events that they allow.
 
-use raft_actor_core::{AppendOutcome, LocalChange, Message, Role};
+use raft_actor_core::{AppendOutcome, Input, Message, Role};
 
 use super::server::{Event, NodeSet, Server, place};
 
@@ -36,7 +36,7 @@ pub(crate) struct Bounds {
     /// The voters that changes of the membership ask for, in this order.
     pub(crate) changes: &'static [NodeSet],
     /// The changes that may happen at any server, in any order.
-    pub(crate) local_changes: &'static [LocalChange],
+    pub(crate) local_changes: &'static [Input],
     /// Whether the cores know the ids of the disks, and check which voters are present, as they do in a host.
     pub(crate) knows_disks: bool,
     pub(crate) checks_presence: bool,
@@ -175,7 +175,7 @@ impl Bounds {
             events.extend(server.stored_indexes().map(|through| (Event::Damage { through, nth }, cost)));
         }
         events.extend(
-            self.local_changes.iter().map(|change| (Event::Local(*change), Cost::Spends(Budget::LocalChanges))),
+            (0..).take(self.local_changes.len()).map(|nth| (Event::Local(nth), Cost::Spends(Budget::LocalChanges))),
         );
         events.extend(self.damageable.contains(me).then_some((Event::Rejoin, Cost::Spends(Budget::Rejoins))));
         if me == WIPED {

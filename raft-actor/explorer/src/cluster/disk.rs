@@ -51,9 +51,9 @@ impl Disk {
                 self.base = *to;
                 self.entries = Vec::new();
             }
-            Some(LogWrite::Purge { through }) => {
-                let purged = self.entries.extract_if(.., |entry| entry.position.index <= *through).last();
-                self.base = purged.map_or(self.base, |last| last.position);
+            Some(LogWrite::Compact { through }) => {
+                let compacted = self.entries.extract_if(.., |entry| entry.position.index <= *through).last();
+                self.base = compacted.map_or(self.base, |last| last.position);
             }
         }
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, DiskSpace, Effect, Effects, Input,
-    InstallSnapshot, Introduction, IntroductionRules, LocalChange, LogIndex, LogPosition, LogWrite, Message, NodeId,
-    ProposalId, Raft, ReadId, SendEntriesOrder, SenderObjection, Settings, SnapshotMeta, StartState, Time, WriteSeq,
+    ChangeOrigin, Configuration, DamageId, DesiredMembership, DirectoryId, DiskSpace, Effect, Effects, IdentityInput,
+    Input, InstallSnapshot, Introduction, IntroductionRules, LeaderInput, LogIndex, LogPosition, LogWrite, Message,
+    NodeId, ProposalId, Raft, ReadId, ReadKind, SendEntriesOrder, SenderObjection, Settings, SnapshotInput,
+    SnapshotMeta, StartState, Time, WriteSeq,
 };
 use raft_actor_spec::refinement::{Observation, StepTranslator};
 use raft_actor_spec::rules::Action;
@@ -109,8 +110,8 @@ pub(crate) enum Event {
     Rejoin,
     /// The server connects to the disk that has replaced a wiped one.
     MeetNewDisk,
-    /// Something changes at the server's own node, such as the space on its disk.
-    Local(LocalChange),
+    /// The server gets this one of the scope's local changes, such as a full disk.
+    Local(u8),
     Propose,
     Read(u8),
     Transfer(u8),
@@ -202,13 +203,13 @@ impl Server {
         let taking = None;
         let installing = None;
         let mut server = Self { raft, now, disk, unsynced, taking, installing, knows_new_disk, translator };
-        server.step_local(LocalChange::Joined(bounds.knows_disks && server.disk.has_joined), context)?;
+        server.step(Input::Identity(IdentityInput::Joined(bounds.knows_disks && server.disk.has_joined)), context)?;
         if bounds.checks_presence {
-            server.step_local(LocalChange::CheckPresenceBeforePromotions, context)?;
+            server.step(Input::Leader(LeaderInput::CheckPresenceBeforePromotions), context)?;
         }
         for other in (0..bounds.servers).filter(|other| bounds.knows_disks && node(*other) != id) {
             let directory = directory(other, other == WIPED && knows_new_disk);
-            server.step(Input::Met { peer: node(other), directory }, context)?;
+            server.step(Input::Identity(IdentityInput::Met { peer: node(other), directory }), context)?;
         }
         Ok(server)
     }
@@ -312,15 +313,15 @@ impl Server {
                 }
                 let asks = self.raft.objection_to_message(from, &message) == Some(SenderObjection::NeedsIntroduction);
                 if let Some(theirs) = introduction.filter(|_| asks) {
-                    self.step_without_input(
-                        |raft, now, effects| raft.step_introduction(now, from, theirs, effects),
+                    self.step(
+                        Input::Identity(IdentityInput::Introduced { from, introduction: Box::new(theirs) }),
                         context,
                     )?;
                 }
                 Input::Received { from, message }
             }
             Event::Deadline | Event::Tick | Event::LoseQuorum => Input::Deadline,
-            Event::MissLeader => Input::Stirred,
+            Event::MissLeader => Input::Woken,
             Event::Sync(writes) => Input::Persisted(self.sync(writes)),
             Event::Crash(kept) => {
                 self.sync(kept);
@@ -347,29 +348,29 @@ impl Server {
             Event::Rejoin => return self.rejoin(context),
             Event::MeetNewDisk => {
                 self.knows_new_disk = true;
-                Input::Met { peer: node(WIPED), directory: directory(WIPED, true) }
+                Input::Identity(IdentityInput::Met { peer: node(WIPED), directory: directory(WIPED, true) })
             }
-            Event::Local(change) => return self.step_local(change, context),
+            Event::Local(nth) => context.bounds.local_changes[usize::from(nth)].clone(),
             Event::Propose => Input::Propose { id: request, commands: vec![Bytes::from_static(b"x")].into() },
-            Event::Read(nth) => Input::Read { id: ReadId(nth.into()) },
+            Event::Read(nth) => Input::Read { id: ReadId(nth.into()), kind: ReadKind::AskAll },
             Event::Transfer(to) => Input::TransferLeadership { id: request, to: Some(node(to.into())) },
             Event::Change { voters, is_automatic } => {
                 let origin = if is_automatic { ChangeOrigin::Automatic } else { ChangeOrigin::Operator };
-                self.step_local(LocalChange::NextChangeOrigin(origin), context)?;
+                self.step(Input::Leader(LeaderInput::NextChangeOrigin(origin)), context)?;
                 let membership = DesiredMembership::of_voters(voters.nodes());
                 let membership = voters.nodes().fold(membership, |membership, id| membership.address(id, "a"));
                 Input::ChangeMembership { id: request, membership }
             }
-            Event::TakeSnapshot => Input::TakeSnapshot,
+            Event::TakeSnapshot => Input::Snapshot(SnapshotInput::Requested),
             Event::StoreSnapshot => {
                 let snapshot = self.taking.take().expect("a snapshot is being taken");
                 self.disk.store_snapshot(&snapshot);
-                Input::SnapshotTaken(snapshot)
+                Input::Snapshot(SnapshotInput::Taken(snapshot))
             }
             Event::AdoptSnapshot => {
                 let snapshot = self.installing.take().expect("a snapshot is being installed");
                 self.disk.store_snapshot(&snapshot);
-                Input::SnapshotInstalled(snapshot.position)
+                Input::Snapshot(SnapshotInput::Installed(snapshot.position))
             }
         };
         self.step(input, context)
@@ -401,35 +402,13 @@ impl Server {
         Ok(())
     }
 
-    fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        self.run_step(input, Raft::step, context)
-    }
-
-    fn step_local(&mut self, change: LocalChange, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        self.step_without_input(|raft, now, effects| raft.step_local(now, change, effects), context)
-    }
-
-    /// The specification and the story know only inputs. To them, this step looks like one that applies nothing.
-    fn step_without_input(
-        &mut self,
-        step: impl FnOnce(&mut Raft, Time, &mut Effects),
-        context: &mut EventContext<'_>,
-    ) -> Result<(), Violation> {
-        self.run_step(Input::Applied(self.raft.applied()), |raft, now, _, effects| step(raft, now, effects), context)
-    }
-
     /// Runs one step of the core, and carries out its effects.
-    fn run_step(
-        &mut self,
-        input: Input,
-        step: impl FnOnce(&mut Raft, Time, Input, &mut Effects),
-        context: &mut EventContext<'_>,
-    ) -> Result<(), Violation> {
+    fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
         let before = context.story.is_some().then(|| (self.raft.clone(), input.clone()));
         let damage = self.raft.damage();
         let mut effects = Effects::new();
         self.translator.before(&input, &mut context.outcome.observed);
-        step(&mut self.raft, self.now, input, &mut effects);
+        self.raft.step(self.now, input, &mut effects);
         if let (Some(story), Some((raft, input))) = (&mut context.story, before) {
             story.stepped(&raft, &input, &self.raft, effects.as_slice());
         }
@@ -513,12 +492,12 @@ impl Server {
         let applied = self.raft.applied();
         let at = |index| log.term_at(index).map(|term| LogPosition::new(term, index));
         let (index, configuration) = log.configurations(LogIndex::ZERO, applied).last().expect("founders have one");
-        let of_purged = || self.raft.snapshot().expect("a snapshot covers purged entries").configured_at;
+        let of_compacted = || self.raft.snapshot().expect("a snapshot covers compacted entries").configured_at;
         let position = at(applied).expect("applied entries are in the log");
         SnapshotMeta {
             position,
             configuration: configuration.clone(),
-            configured_at: at(index).unwrap_or_else(of_purged),
+            configured_at: at(index).unwrap_or_else(of_compacted),
         }
     }
 }

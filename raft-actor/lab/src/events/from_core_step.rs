@@ -1,7 +1,8 @@
 //! Derives events from a step of the core, as production nodes do.
 
 use raft_actor_core::{
-    Configuration, HardState, IgnoredCounts, Input, LogIndex, LogPosition, LogWrite, NodeId, Raft, Role, notation,
+    Configuration, HardState, IgnoredCounts, Input, LogIndex, LogPosition, LogWrite, NodeId, PeerInput, Raft, Role,
+    SnapshotInput, notation,
 };
 
 use super::EventKind;
@@ -86,25 +87,28 @@ pub(crate) fn input_event(to: NodeId, input: &Input, message_id: u64) -> Option<
         Input::Received { from, message } => {
             Some(EventKind::MessageReceived { from: *from, to, message: message.into(), message_id, ignored: None })
         }
-        Input::SnapshotTaken(meta) => Some(EventKind::SnapshotTaken { through: meta.position }),
-        Input::SnapshotFailed => Some(EventKind::SnapshotFailed {}),
-        Input::SnapshotInstalled(through) => Some(EventKind::SnapshotInstalled { through: *through }),
-        Input::Unreachable(peer) | Input::HungUp(peer) => Some(EventKind::PeerUnreachable { peer: *peer }),
+        Input::Snapshot(SnapshotInput::Taken(meta)) => Some(EventKind::SnapshotTaken { through: meta.position }),
+        Input::Snapshot(SnapshotInput::Failed) => Some(EventKind::SnapshotFailed {}),
+        Input::Snapshot(SnapshotInput::Installed(through)) => Some(EventKind::SnapshotInstalled { through: *through }),
+        Input::Peer(PeerInput::Unreachable(peer) | PeerInput::PeerProcessEnded(peer)) => {
+            Some(EventKind::PeerUnreachable { peer: *peer })
+        }
+        // These inputs are not reported themselves. Events come from the effects that they cause.
         Input::Deadline
         | Input::Propose { .. }
         | Input::Read { .. }
-        | Input::ReadByLease { .. }
         | Input::ChangeMembership { .. }
         | Input::TransferLeadership { .. }
         | Input::Committed { .. }
         | Input::Persisted(_)
         | Input::Applied(_)
-        | Input::TakeSnapshot
-        | Input::SnapshotLost
-        | Input::HostSilent(_)
-        | Input::Stirred
-        | Input::Met { .. }
-        | Input::SuffrageGranted => None,
+        | Input::Woken
+        | Input::Snapshot(_)
+        | Input::Disk(_)
+        | Input::Machine(_)
+        | Input::Peer(_)
+        | Input::Identity(_)
+        | Input::Leader(_) => None,
     }
 }
 
@@ -123,8 +127,8 @@ pub(crate) fn write_events(hard_state: Option<HardState>, log: Option<&LogWrite>
             events.push(EventKind::LogReset { to: *to });
             return events;
         }
-        Some(LogWrite::Purge { through }) => {
-            events.push(EventKind::Purged { through_index: *through });
+        Some(LogWrite::Compact { through }) => {
+            events.push(EventKind::Compacted { through_index: *through });
             return events;
         }
     };

@@ -87,6 +87,21 @@ fn reader_chooses_the_group() {
 }
 
 #[test]
+fn compaction_is_read_under_both_names() {
+    let Some(mut tab) = open_with_runs() else { return };
+    for name in ["compacted", "purged"] {
+        tab.run(SHORT);
+        tab.run(&format!(
+            "short.push({{event: '{name}', node: 2, group: 1, term: 1, at_us: 1e6, through_index: 77}});"
+        ));
+        tab.open_file(&format!("{name}.jsonl"), "asLines(short)");
+        tab.seek(1_000_000);
+        let told: Vec<String> = tab.get("raft.show(), sentences()");
+        assert!(told.iter().any(|sentence| sentence.contains("the log through entry 77")), "{name}: {told:?}");
+    }
+}
+
+#[test]
 fn damaged_lines_are_counted_and_other_files_refused() {
     let Some(mut tab) = open_with_runs() else { return };
     tab.run(SHORT);

@@ -161,7 +161,7 @@ window.untrueSentences = (run, end_us, lines, used) => {
       now({ event: "snapshot_installed", node, through: { index } }),
     "The log of S(N) now begins after entry (N)": (node, index) => now({ event: "log_reset", node, to: { index } }),
     "(W) removes? the log through entry (N): the snapshot has it": (who, through_index) =>
-      all(who, { event: "purged", through_index }),
+      all(who, { event: "compacted", through_index }),
     "(W) gets? an? [\\w ]+ from S(N)(?:, to no effect)?": (who, from) => all(who, { event: "message_received", from }),
     "A message from S(N) to S(N) is lost": (from, to) => now({ event: "message_lost", from, to }),
     "S(N) cannot reach S(N)": (node, peer) => now({ event: "peer_unreachable", node, peer }),

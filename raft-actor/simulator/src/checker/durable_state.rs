@@ -35,7 +35,7 @@ impl ClusterRecords {
             // it.
             self.situations.log_reset_at_start += u64::from(member.run.is_none());
         } else {
-            log.purge_through(base.index);
+            log.compact_through(base.index);
         }
         let mut kept = log.last().index.min(last.index);
         // Find the last position where the log and the disk agree. By Log Matching, they are equal up to there.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_actor::consensus::{
-    DirectoryId, Input, LogPosition, Message, NodeId, ProposalId, RequestVote, Term, TransferOutcome,
+    DirectoryId, IdentityInput, Input, LogPosition, Message, NodeId, ProposalId, RequestVote, Term, TransferOutcome,
 };
 
 use super::ClusterRecords;
@@ -48,28 +48,26 @@ impl StaleLeaderBeliefs {
     /// is a connection with the id of another disk, or a reply that reports damage.
     pub(super) fn on_input(&mut self, input: &Input) {
         let news = match input {
-            Input::Met { peer, directory } => (self.met.insert(*peer, *directory) != Some(*directory)).then_some(peer),
+            Input::Identity(IdentityInput::Met { peer, directory }) => {
+                (self.met.insert(*peer, *directory) != Some(*directory)).then_some(peer)
+            }
             Input::Received { from, message: Message::AppendEntriesReply(reply) } => reply.damage.map(|_| from),
             Input::Received { .. }
             | Input::Deadline
             | Input::Propose { .. }
             | Input::Read { .. }
-            | Input::ReadByLease { .. }
             | Input::ChangeMembership { .. }
             | Input::TransferLeadership { .. }
             | Input::Committed { .. }
             | Input::Persisted(_)
             | Input::Applied(_)
-            | Input::TakeSnapshot
-            | Input::SnapshotLost
-            | Input::SnapshotTaken(_)
-            | Input::SnapshotFailed
-            | Input::SnapshotInstalled(_)
-            | Input::Unreachable(_)
-            | Input::HungUp(_)
-            | Input::HostSilent(_)
-            | Input::Stirred
-            | Input::SuffrageGranted => None,
+            | Input::Woken
+            | Input::Snapshot(_)
+            | Input::Disk(_)
+            | Input::Machine(_)
+            | Input::Peer(_)
+            | Input::Identity(_)
+            | Input::Leader(_) => None,
         };
         if let Some(peer) = news {
             self.were.remove(peer);

@@ -72,7 +72,7 @@ impl LogPositions {
     }
 
     /// Removes the entries through `base`, which a snapshot covers.
-    pub(super) fn purge_through(&mut self, base: LogIndex) {
+    pub(super) fn compact_through(&mut self, base: LogIndex) {
         if let Some(base) = self.position_at(base) {
             self.base = base;
             let needed = self.runs.partition_point(|run| run.index <= base.index).saturating_sub(1);
@@ -120,9 +120,9 @@ mod tests {
     }
 
     #[test]
-    fn purged_log_shape_keeps_later_entries() {
+    fn compacted_log_shape_keeps_later_entries() {
         let mut shape = shape_of_terms(&[1, 1, 3, 3, 4]);
-        shape.purge_through(LogIndex::new(3));
+        shape.compact_through(LogIndex::new(3));
         assert_eq!(shape.position_at(LogIndex::new(2)), None);
         assert_eq!(shape.position_at(LogIndex::new(3)), Some(at(3, 3)));
         assert_eq!(shape.position_at(LogIndex::new(4)), Some(at(4, 3)));

@@ -76,9 +76,9 @@ impl ClusterRecords {
                 run.log.reset(*to, self.configurations_through(to.index));
                 removes_from = Some(LogIndex::ZERO);
             }
-            LogWrite::Purge { through } => {
-                self.check_purge(id, *through, disks)?;
-                run.log.purge_through(*through);
+            LogWrite::Compact { through } => {
+                self.check_compaction(id, *through, disks)?;
+                run.log.compact_through(*through);
             }
         }
         Ok((member.run.as_ref().map(|run| run.log.last()), removes_from))

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor::consensus::{
-    AppendOutcome, DamageId, HardState, Input, LogIndex, LogPosition, Message, NodeId, ProposalId, Raft, ReadId,
-    RequestVote, Role, Term, Time, WriteSeq,
+    AppendOutcome, DamageId, HardState, Input, LogIndex, LogPosition, Message, NodeId, PeerInput, ProposalId, Raft,
+    ReadId, ReadKind, RequestVote, Role, SnapshotInput, Term, Time, WriteSeq,
 };
 
 use super::destroyed_groups::TombstoneProgress;
@@ -222,13 +222,17 @@ impl InputSummary {
         match input {
             Input::Deadline => Self::Deadline,
             Input::Propose { commands, .. } => Self::Proposal { commands: commands.len() },
-            Input::Read { id } => Self::Read(*id),
-            Input::ReadByLease { id } => Self::ReadByLease(*id),
+            Input::Read { id, kind: ReadKind::ByLease } => Self::ReadByLease(*id),
+            Input::Read { id, kind: ReadKind::AskAll | ReadKind::AskNearest | ReadKind::ForFollower { .. } } => {
+                Self::Read(*id)
+            }
             Input::TransferLeadership { id, to: _ } => Self::Transfer(*id),
             Input::Persisted(seq) => Self::Persisted(*seq),
             Input::Applied(index) => Self::Applied(*index),
-            Input::SnapshotInstalled(position) => Self::Installed(*position),
-            Input::Unreachable(peer) | Input::HungUp(peer) => Self::Unreachable { peer: *peer },
+            Input::Snapshot(SnapshotInput::Installed(position)) => Self::Installed(*position),
+            Input::Peer(PeerInput::Unreachable(peer)) | Input::Peer(PeerInput::PeerProcessEnded(peer)) => {
+                Self::Unreachable { peer: *peer }
+            }
             Input::Received { from: peer, message: Message::AppendEntriesReply(reply) } => match reply.outcome {
                 AppendOutcome::Matched { durable } => Self::Matched { peer: *peer, durable },
                 AppendOutcome::Conflict { .. } => Self::Refused { peer: *peer },
@@ -245,14 +249,13 @@ impl InputSummary {
             Input::Received { .. }
             | Input::Committed { .. }
             | Input::ChangeMembership { .. }
-            | Input::SuffrageGranted
-            | Input::HostSilent(_)
-            | Input::Met { .. }
-            | Input::Stirred
-            | Input::TakeSnapshot
-            | Input::SnapshotLost
-            | Input::SnapshotTaken(_)
-            | Input::SnapshotFailed => Self::Other,
+            | Input::Woken
+            | Input::Snapshot(_)
+            | Input::Disk(_)
+            | Input::Machine(_)
+            | Input::Peer(_)
+            | Input::Identity(_)
+            | Input::Leader(_) => Self::Other,
         }
     }
 }

@@ -55,14 +55,14 @@ impl ClusterRecords {
     }
 
     /// Checks that only entries in a durable snapshot are compacted.
-    pub(super) fn check_purge(&self, id: NodeId, through: LogIndex, disks: &dyn Disks) -> Verdict {
+    pub(super) fn check_compaction(&self, id: NodeId, through: LogIndex, disks: &dyn Disks) -> Verdict {
         let covered = snapshot_position(disks, id);
         let is_covered = through <= covered.index;
         ensure!(
-            "purged_is_covered",
+            "compacted_is_covered",
             id,
             is_covered,
-            "n{id} purges {through}, but its durable snapshot ends at {covered}"
+            "n{id} compacts {through}, but its durable snapshot ends at {covered}"
         );
         Ok(())
     }
@@ -77,7 +77,7 @@ impl ClusterRecords {
     ) -> Verdict {
         let stored = snapshot_position(disks, id);
         ensure!(
-            "purged_is_covered",
+            "compacted_is_covered",
             id,
             stored == to,
             "n{id} resets its log to {to}, but its durable snapshot ends at {stored}"
@@ -127,7 +127,7 @@ impl ClusterRecords {
         );
         let is_covered = base.index <= new.index;
         ensure!(
-            "purged_is_covered",
+            "compacted_is_covered",
             id,
             is_covered,
             "the log of n{id} begins after {base}, but its snapshot ends at {new}"
@@ -204,7 +204,7 @@ impl ClusterRecords {
         let Some(held) = held else { return Ok(()) };
         let is_kept = self.check_no_command_skipped(id, held, covered).is_ok();
         ensure!(
-            "purged_is_covered",
+            "compacted_is_covered",
             id,
             is_kept,
             "the state machine of n{id} holds the state after {held}, but the log may begin after {covered}"

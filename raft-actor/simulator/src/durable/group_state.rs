@@ -168,7 +168,7 @@ impl DurableState {
             RecordKind::Entry(kind) if raw.is_moved => return self.relocate(&entry_record(raw, kind)?, segment),
             RecordKind::Entry(kind) => return self.append(entry_record(raw, kind)?, segment),
             RecordKind::Truncate => return self.truncate(LogIndex::new(raw.index)),
-            RecordKind::Purge => return self.purge(LogIndex::new(raw.index)),
+            RecordKind::Compact => return self.compact(LogIndex::new(raw.index)),
             RecordKind::Reset => self.reset(raw.position()),
             RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {
                 return Err("a record of the segment is among those of a group");
@@ -224,12 +224,12 @@ impl DurableState {
         Ok(())
     }
 
-    fn purge(&mut self, through: LogIndex) -> Result<(), &'static str> {
+    fn compact(&mut self, through: LogIndex) -> Result<(), &'static str> {
         if through > self.last().index {
-            return Err("entries beyond the end are purged");
+            return Err("entries beyond the end are compacted");
         }
         while self.base.index < through {
-            let slot = self.slots.pop_front().expect("the purge ends within the log");
+            let slot = self.slots.pop_front().expect("the compaction ends within the log");
             self.base = slot.position();
             if let Some(configuration) = self.configurations.remove(&self.base.index) {
                 self.base_configuration = configuration;

@@ -25,7 +25,7 @@ pub(super) enum RecordKind {
     Entry(PayloadKind),
     Truncate,
     Reset,
-    Purge,
+    Compact,
     Barrier,
     Seal,
 }
@@ -41,7 +41,7 @@ impl RecordKind {
             6 => Self::Entry(PayloadKind::Configuration),
             7 => Self::Truncate,
             8 => Self::Reset,
-            9 => Self::Purge,
+            9 => Self::Compact,
             10 => Self::Barrier,
             11 => Self::Seal,
             _ => return None,

@@ -186,7 +186,7 @@ impl SegmentCursor {
                 RecordKind::HardState => record.hard_state().ok().map(RecordContent::HardState),
                 RecordKind::Entry(_) => Some(RecordContent::Entry(record.position())),
                 RecordKind::Segment | RecordKind::GroupState | RecordKind::Truncate | RecordKind::Reset => None,
-                RecordKind::Purge | RecordKind::Barrier | RecordKind::Seal => None,
+                RecordKind::Compact | RecordKind::Barrier | RecordKind::Seal => None,
             };
             if let Some(subject) = subject
                 && chosen(record.batch)

@@ -93,7 +93,7 @@ fn group_write(rng: &mut StdRng, model: &ExpectedLog) -> GroupWrite {
     let span = last.index.since(base.index);
     let log = match rng.random_range(0..16_u8) {
         0 => None,
-        1..4 if group.get() != 3 => Some(LogWrite::Purge { through: base.index.plus(rng.random_range(0..=span)) }),
+        1..4 if group.get() != 3 => Some(LogWrite::Compact { through: base.index.plus(rng.random_range(0..=span)) }),
         4 if group.get() != 3 => {
             let to = base.index.plus(rng.random_range(0..30));
             Some(LogWrite::Reset { to: LogPosition::new(term, to) })
@@ -357,7 +357,7 @@ fn reader_reports_first_changed_index() {
     assert_eq!(write(LogWrite::Append(noops(1, 1, 5))), (true, Some(1)));
     assert_eq!(write(LogWrite::Append(noops(1, 6, 7))), (true, Some(6)));
     assert_eq!(write(LogWrite::Replace(noops(2, 4, 4))), (true, Some(4)));
-    assert_eq!(write(LogWrite::Purge { through: LogIndex::new(3) }), (true, None));
+    assert_eq!(write(LogWrite::Compact { through: LogIndex::new(3) }), (true, None));
     assert!(!reader.follow().unwrap(), "nothing happened");
     assert_eq!(reader.state(1.into()).last(), LogPosition::new(Term::new(2), LogIndex::new(4)));
     assert_eq!(reader.state(9.into()).last(), LogPosition::ZERO);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::TracedMemberState;
-use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, ReadId, Role, Term};
+use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, ReadKind, Role};
 use raft_actor::envelope::Envelope;
 use raft_actor::observer::Observer;
 
@@ -49,14 +49,14 @@ impl Observer for StepObserver {
             state.record_result(verdict);
             state.new_members.iter_mut().for_each(|new| new.push((group, self.node)));
         }
-        state.group_checks(group).checker.before(self.node, input, self.clock.now());
-        state.before = Some(TracedMemberState::from(raft));
-    }
-
-    fn before_follower_read(&self, group: GroupId, raft: &Raft, id: ReadId, from: NodeId, term: Term) {
-        if term == raft.term() {
-            self.checks.lock_state().group_checks(group).checker.before_follower_read(self.node, id, from, term);
+        let checker = &mut state.group_checks(group).checker;
+        checker.before(self.node, input, self.clock.now());
+        if let Input::Read { id, kind: ReadKind::ForFollower { from, term } } = *input
+            && term == raft.term()
+        {
+            checker.before_follower_read(self.node, id, from, term);
         }
+        state.before = Some(TracedMemberState::from(raft));
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft_actor::consensus::{Effect, GroupId, Input, LocalChange, NodeId, Raft, ReadId, Term};
+use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::observer::Observer;
@@ -96,14 +96,6 @@ impl Observer for ForeignMessageCheck {
             }
         }
         self.next.before(group, raft, input);
-    }
-
-    fn before_local(&self, group: GroupId, raft: &Raft, change: &LocalChange) {
-        self.next.before_local(group, raft, change);
-    }
-
-    fn before_follower_read(&self, group: GroupId, raft: &Raft, id: ReadId, from: NodeId, term: Term) {
-        self.next.before_follower_read(group, raft, id, from, term);
     }
 
     fn after(&self, group: GroupId, raft: &Raft, effects: &[Effect]) {

@@ -107,7 +107,7 @@ pub(super) fn hash_effect(hash: &mut StableHasher, after: &TracedMemberState, ef
             match log {
                 Some(LogWrite::Append(entries) | LogWrite::Replace(entries)) => hash_entries(hash, entries),
                 Some(LogWrite::Reset { to }) => hash_position(hash, *to),
-                Some(LogWrite::Purge { through }) => hash.write_u64(through.get()),
+                Some(LogWrite::Compact { through }) => hash.write_u64(through.get()),
                 None => {}
             }
         }

@@ -9,7 +9,7 @@ use std::hash::{Hash, Hasher};
 
 use raft_actor_core::{
     Configuration, Effect, HardState, Input, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, Raft, Role,
-    WriteSeq,
+    SnapshotInput, WriteSeq,
 };
 
 use super::{FIRST_ENTRY, Observation};
@@ -77,8 +77,10 @@ impl StepTranslator {
 
     /// Translates the input of the next step.
     pub fn before(&mut self, input: &Input, observed: &mut Vec<Observation>) {
-        self.follows_another =
-            matches!(input, Input::Received { message: Message::AppendEntries(_), .. } | Input::SnapshotInstalled(_));
+        self.follows_another = matches!(
+            input,
+            Input::Received { message: Message::AppendEntries(_), .. } | Input::Snapshot(SnapshotInput::Installed(_))
+        );
         match input {
             Input::Persisted(through) => {
                 while self.unconfirmed.front().is_some_and(|part| part.write <= *through) {
@@ -87,7 +89,7 @@ impl StepTranslator {
                     observed.push(Observation::Act(action));
                 }
             }
-            Input::Read { id } | Input::ReadByLease { id } => {
+            Input::Read { id, .. } => {
                 observed.extend(self.leads.map(|term| Observation::ReadArrived(id.0, term)));
             }
             _ => {}
@@ -197,7 +199,7 @@ impl StepTranslator {
             LogWrite::Reset { to } => {
                 self.order(write, Action::Snapshot(position(*to)), |disk| disk.end = position(*to))
             }
-            LogWrite::Purge { through } => self.order(write, Action::Purge(index(*through)), |_| {}),
+            LogWrite::Compact { through } => self.order(write, Action::Compact(index(*through)), |_| {}),
         }
     }
 

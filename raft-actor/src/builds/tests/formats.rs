@@ -72,7 +72,7 @@ fn report_has_its_documented_bytes() {
         \xa6commit\x08\xacwants_answer\xc3";
     let outcomes = vec![Ok(Bytes::from_static(head))];
     let body = Body::ForwardReply(ForwardReply { id: 0xffff_ffff_ffff_fffa, first: 0, outcomes });
-    assert_eq!(PeerMessage::from(message.clone()).encode(|| true), body);
+    assert_eq!(PeerMessage::from(message.clone()).encode(), body);
     assert_eq!(PeerMessage::decode(body), Some(message.into()));
 }
 

@@ -78,7 +78,7 @@ impl ExploredGate {
     /// If the other host refuses.
     pub fn connect(&mut self, to: &mut Self) -> Result<(), Refusal> {
         let claims = self.gate().credentials();
-        let (verdict, _) = to.run(|gate| gate.admit(&self.hello, Some(&claims), None));
+        let (verdict, _) = to.run(|gate| gate.admit(&self.hello, &claims, None));
         match verdict {
             Ok(()) => drop(self.run(|gate| gate.on_admitted_by(&to.hello))),
             Err(Refusal::Wiped { .. }) => drop(self.run(|gate| gate.on_refused_as_wiped(to.hello.node))),

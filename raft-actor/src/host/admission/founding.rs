@@ -42,63 +42,34 @@ pub(super) const UNKNOWN: ClusterIncarnationId = ClusterIncarnationId(0);
 pub(super) struct ClaimedLogHistory {
     pub(super) directory: DirectoryId,
     pub(super) incarnation: ClusterIncarnationId,
-    pub(super) evidence: FoundingEvidence,
-}
-
-/// What a host can say about its founding.
-#[derive(Debug, Clone, Hash)]
-pub(super) enum FoundingEvidence {
-    Full(FoundingWithPeers),
-    /// The host runs a build that knows no foundings. `is_named`: a configuration in its log names its directory.
-    EarlierBuild {
-        is_named: bool,
-    },
-    /// The transport carries no credentials.
-    Missing,
+    pub(super) ancestry: FoundingWithPeers,
 }
 
 impl ClaimedLogHistory {
-    /// Returns the history of a host that introduces itself.
-    pub(super) fn of(hello: &Hello, credentials: Option<&MembershipClaims>) -> Self {
+    /// Returns the history of a host that introduces itself, or `None` if it names no founding.
+    pub(super) fn of(hello: &Hello, credentials: &MembershipClaims) -> Option<Self> {
         // An incarnation that the host has learned since its start is in the credentials.
-        let learned = credentials.map_or(UNKNOWN, |credentials| credentials.incarnation);
-        let incarnation = if hello.incarnation == UNKNOWN { learned } else { hello.incarnation };
-        let evidence = match credentials {
-            Some(MembershipClaims { ancestry: Some(ancestry), .. }) => FoundingEvidence::Full(ancestry.clone()),
-            Some(credentials) => FoundingEvidence::EarlierBuild { is_named: !credentials.configured.is_empty() },
-            None => FoundingEvidence::Missing,
-        };
-        Self { directory: hello.directory, incarnation, evidence }
+        let incarnation = if hello.incarnation == UNKNOWN { credentials.incarnation } else { hello.incarnation };
+        Some(Self { directory: hello.directory, incarnation, ancestry: credentials.ancestry.clone()? })
     }
 
-    fn ancestry(&self) -> Option<&FoundingWithPeers> {
-        match &self.evidence {
-            FoundingEvidence::Full(ancestry) => Some(ancestry),
-            FoundingEvidence::EarlierBuild { .. } | FoundingEvidence::Missing => None,
-        }
-    }
-
-    /// Returns the founding that the host names. A host that can name none counts as [`Founding::Unrecorded`].
+    /// Returns the founding that the host names.
     pub(super) fn founding(&self) -> &Founding {
-        self.ancestry().map_or(&Founding::Unrecorded, |ancestry| &ancestry.founding)
+        &self.ancestry.founding
     }
 
     /// Returns whether the host has no entries of any founding, so that it may enter any.
     fn is_blank(&self) -> bool {
-        match &self.evidence {
-            FoundingEvidence::Full(ancestry) => ancestry.founding == Founding::Pending,
-            FoundingEvidence::EarlierBuild { is_named } => self.incarnation == UNKNOWN && !is_named,
-            FoundingEvidence::Missing => self.incarnation == UNKNOWN,
-        }
+        self.ancestry.founding == Founding::Pending
     }
 
     fn peers(&self) -> impl Iterator<Item = (&NodeId, &DirectoryId)> {
-        self.ancestry().into_iter().flat_map(|ancestry| &ancestry.peers)
+        self.ancestry.peers.iter()
     }
 
     /// Returns the directory with which the host knows a node.
     fn directory_of(&self, node: NodeId) -> Option<DirectoryId> {
-        self.ancestry()?.peers.get(&node).copied()
+        self.ancestry.peers.get(&node).copied()
     }
 
     /// Returns all directories that the host knows to belong to its cluster.
@@ -114,11 +85,12 @@ impl ClaimedLogHistory {
     pub(super) fn has_begun_without(&self, directory: DirectoryId) -> bool {
         // A full list may have been cut.
         let is_whole = |length| length < FoundingWithPeers::DIRECTORIES_MAX;
-        self.ancestry().is_some_and(|FoundingWithPeers { founding, peers }| match founding {
+        let FoundingWithPeers { founding, peers } = &self.ancestry;
+        match founding {
             Founding::Pending => false,
             Founding::Directories(founders) => is_whole(founders.len()) && !founders.contains(&directory),
             Founding::Unrecorded => is_whole(peers.len()) && !peers.values().any(|known| *known == directory),
-        })
+        }
     }
 }
 
@@ -143,7 +115,6 @@ pub(super) fn may_be_same_founding(
     }
     match (ours.founding(), theirs.founding()) {
         (Founding::Directories(ours), Founding::Directories(theirs)) => !ours.is_disjoint(theirs),
-        _ if matches!(theirs.evidence, FoundingEvidence::Missing) => true,
         (Founding::Unrecorded, Founding::Unrecorded) => {
             // Hosts that have no group in common may know nothing of each other. But hosts of two foundings with the
             // same members know the same nodes with different directories.
@@ -151,7 +122,7 @@ pub(super) fn may_be_same_founding(
                 ours.directory_of(*node).is_some_and(|known| known != *directory)
             };
             let contradict = theirs.peers().chain([(&node, &theirs.directory)]).any(differs);
-            theirs.ancestry().is_none() || !contradict || know_a_common_directory()
+            !contradict || know_a_common_directory()
         }
         _ => know_a_common_directory(),
     }
@@ -164,17 +135,10 @@ pub(super) fn history_from_founders(own: DirectoryId, founders: &[ClaimedLogHist
     begun.max_by_key(|founder| (founder.has_begun_without(own), *founder.founding() != Founding::Unrecorded))
 }
 
-/// Returns the number of members in the cluster of a host of another founding, if `own` is one of them. Returns
-/// [`usize::MAX`] if the host does not say how many there are.
+/// Returns the number of members in the cluster of a host of another founding, if `own` is one of them.
 pub(super) fn size_of_foreign_cluster_with_member(own: NodeId, theirs: &ClaimedLogHistory) -> Option<usize> {
-    match &theirs.evidence {
-        FoundingEvidence::Full(FoundingWithPeers { founding, peers }) => {
-            (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
-        }
-        // An earlier build does not name its members, but a member connects only to nodes that it knows.
-        FoundingEvidence::EarlierBuild { is_named } => is_named.then_some(usize::MAX),
-        FoundingEvidence::Missing => None,
-    }
+    let FoundingWithPeers { founding, peers } = &theirs.ancestry;
+    (*founding != Founding::Pending && peers.contains_key(&own)).then_some(peers.len() + 1)
 }
 
 /// Returns whether a founder has to stop, because an existing cluster has it as a member.

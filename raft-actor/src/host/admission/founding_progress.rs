@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
-use super::founding::{self, ClaimedLogHistory, FoundingEvidence, UNKNOWN};
+use super::founding::{self, ClaimedLogHistory, UNKNOWN};
 use super::{AdmissionGate, AdmissionState, GateActions, PEERS_MAX};
 use crate::node::VotingPermission;
 use crate::transport::{Founding, Hello, MembershipClaims};
@@ -176,17 +176,8 @@ impl AdmissionState {
 impl AdmissionGate {
     /// Returns whether the directory of an admitted host may be recorded. A recorded directory is evidence of a common
     /// founding, so a host without a founding records only those that may still found the cluster with it.
-    pub(super) fn may_record_directory(
-        &self,
-        state: &AdmissionState,
-        node: NodeId,
-        theirs: &ClaimedLogHistory,
-    ) -> bool {
-        !state.is_pending()
-            || match theirs.evidence {
-                FoundingEvidence::Full(_) => !theirs.has_begun_without(self.hello.directory),
-                FoundingEvidence::EarlierBuild { .. } | FoundingEvidence::Missing => self.founders.contains(&node),
-            }
+    pub(super) fn may_record_directory(&self, state: &AdmissionState, theirs: &ClaimedLogHistory) -> bool {
+        !state.is_pending() || !theirs.has_begun_without(self.hello.directory)
     }
 
     /// Processes the message that another host has recorded our directory.
@@ -265,8 +256,8 @@ impl AdmissionGate {
         self.state().entry.is_listening = is_listening;
     }
 
-    /// Handles the refusal of a host that knows this node with another disk. Earlier builds show in this way that they
-    /// have this node as a member.
+    /// Handles the refusal of a host that knows this node with another disk. It shows in this way that it has
+    /// this node as a member.
     pub(crate) fn on_refused_as_wiped(&self, by: NodeId) -> GateActions {
         self.state().on_membership_claim(by, Some(usize::MAX))
     }

@@ -1,8 +1,7 @@
 //! When a host begins to remember the disk of another one, and when it forgets it.
 //!
-//! A disk is remembered only while its node is a member. It gives no vote to a peer that sends introductions. It serves as
-//! evidence of the cluster's founding, tells a new disk that it replaces another, and stands in for the introduction of a peer
-//! with an earlier build. After a rollback, that build relies on it, too.
+//! A disk is remembered only while its node is a member. It gives no vote. It serves as evidence of the
+//! cluster's founding, and tells a new disk that it replaces another.
 
 use raft_actor_core::{DirectoryId, GroupId, NodeId};
 

@@ -8,26 +8,26 @@ mod remembered_disks;
 
 const CLUSTER: &str = "c";
 const GROUP: GroupId = GroupId::new(1);
-/// What a host presents when it connects if no configuration records its data directory.
+/// What a new host presents when it connects: no configuration records its data directory.
 const NOTHING: MembershipClaims = MembershipClaims {
     configured: BTreeMap::new(),
     incarnation: ClusterIncarnationId(0),
     joining: BTreeSet::new(),
     labels: BTreeMap::new(),
     program: None,
-    ancestry: None,
-    carrier: false,
+    ancestry: Some(FoundingWithPeers { founding: Founding::Pending, peers: BTreeMap::new() }),
+    carrier: true,
     executable: None,
 };
 
 impl AdmissionGate {
     fn verdict(&self, other: &Hello, credentials: &MembershipClaims) -> Result<(), Refusal> {
-        self.admit(other, Some(credentials), None).0
+        self.admit(other, credentials, None).0
     }
 
     /// Meets another host in both directions. Returns whether this has completed the founding.
     fn is_confirmed_by(&self, by: &Hello) -> bool {
-        let admitted = self.admit(by, Some(&NOTHING), None).1;
+        let admitted = self.admit(by, &NOTHING, None).1;
         self.on_admitted_by(by).update_groups || admitted.update_groups
     }
 
@@ -42,13 +42,8 @@ impl AdmissionGate {
 
     /// Returns what the credentials say about the groups.
     fn claims(&self) -> MembershipClaims {
-        MembershipClaims { ancestry: None, carrier: false, ..self.credentials() }
+        MembershipClaims { ancestry: NOTHING.ancestry, ..self.credentials() }
     }
-}
-
-/// Returns the disk with which node 3 counts in a group that records none.
-fn bound_disk(gate: &AdmissionGate, group: GroupId) -> Option<u64> {
-    gate.peer_info(group, 3.into()).expect("it is admitted").bound.map(|disk| disk.0)
 }
 
 fn pending_origin() -> DiskOrigin {
@@ -130,6 +125,17 @@ fn foreign_hosts_are_refused_with_reason() {
     assert_eq!(other(|hello| hello.incarnation = ClusterIncarnationId(7)), Err(Refusal::Incarnation));
     assert!(matches!(other(|hello| hello.node = NodeId::from(1)), Err(Refusal::Identity { .. })));
     assert_eq!(other(|_| ()), Ok(()), "none of them was recorded");
+}
+
+#[test]
+fn host_of_an_old_release_is_refused_with_the_way_on() {
+    let gate = new_gate();
+    let old = [MembershipClaims { carrier: false, ..NOTHING }, MembershipClaims { ancestry: None, ..NOTHING }];
+    for claims in old.into_iter().chain([MembershipClaims::default()]) {
+        assert_eq!(gate.verdict(&hello(2, 22), &claims), Err(Refusal::TooOld));
+    }
+    assert!(gate.known_directories().is_empty());
+    assert!(Refusal::TooOld.to_string().contains("Upgrade all nodes to 0.1.6 first, or stop all nodes"));
 }
 
 #[test]
@@ -388,6 +394,14 @@ fn joiner_keeps_leader_while_replaying_old_members() {
     assert_eq!(gate.claims(), credentials_with_disk(10));
 }
 
+/// Returns the credentials of a host that has entries, and does not know the directories of its founders.
+fn with_entries(claims: MembershipClaims) -> MembershipClaims {
+    MembershipClaims {
+        ancestry: Some(FoundingWithPeers { founding: Founding::Unrecorded, peers: BTreeMap::new() }),
+        ..claims
+    }
+}
+
 /// Identifies a cluster that was recovered from the original cluster, which the hosts of [`hello`] belong to.
 const RECOVERED: ClusterIncarnationId = ClusterIncarnationId(5);
 
@@ -413,21 +427,25 @@ fn joiner_accepts_entries_of_one_history_only() {
     let directory = tempfile::tempdir().expect("a directory");
     let gate = joined_gate(directory.path());
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
-    gate.verdict(&recovered, &NOTHING).expect("it knows no history yet");
-    gate.verdict(&hello(3, 33), &NOTHING).expect("it knows no history yet");
+    gate.verdict(&recovered, &with_entries(NOTHING)).expect("it knows no history yet");
+    gate.verdict(&hello(3, 33), &with_entries(NOTHING)).expect("it knows no history yet");
     assert_eq!(gate.accepts(3.into(), SenderRole::Candidate), (false, BTreeSet::new()), "its vote would not count");
     assert_eq!(gate.accepts(1.into(), SenderRole::Leader), (true, [3.into()].into()), "it follows the first leader");
     assert!(!gate.accepts(3.into(), SenderRole::Leader).0, "messages of others may still be on their way");
-    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation));
-    gate.verdict(&recovered, &NOTHING).expect("a member");
+    assert_eq!(gate.verdict(&hello(3, 33), &with_entries(NOTHING)), Err(Refusal::Incarnation));
+    gate.verdict(&recovered, &with_entries(NOTHING)).expect("a member");
     assert_eq!(gate.claims().incarnation, RECOVERED, "its hello does not say so before the next start");
     gate.close();
     let gate = joined_gate(directory.path());
     assert_eq!((gate.hello().incarnation, gate.must_check_senders()), (RECOVERED, false));
-    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Incarnation), "a restart does not forget it");
+    assert_eq!(
+        gate.verdict(&hello(3, 33), &with_entries(NOTHING)),
+        Err(Refusal::Incarnation),
+        "a restart does not forget it"
+    );
 }
 
-/// Commit f00ddb2 and earlier builds never tell a host that joins to which incarnation it belongs.
+/// An old identity file of a host that has joined does not say to which incarnation it belongs.
 #[test]
 fn recovered_cluster_refuses_unknown_history() {
     let recovered = Hello { incarnation: RECOVERED, ..hello(1, 12) };
@@ -436,11 +454,12 @@ fn recovered_cluster_refuses_unknown_history() {
     gate.on_members_changed(&members_with_disks(5, &[1, 5], &[(5, 55)]));
     let joined = |node, directory| Hello { incarnation: ClusterIncarnationId::default(), ..hello(node, directory) };
     gate.verdict(&joined(4, 44), &NOTHING).expect("it has no entries, so it may join");
-    assert_eq!(gate.verdict(&joined(4, 44), &credentials_with_disk(9)), Err(Refusal::Incarnation));
-    gate.verdict(&joined(5, 55), &credentials_with_disk(9)).expect("the log of this cluster names its disk");
-    let learned = MembershipClaims { incarnation: RECOVERED, ..credentials_with_disk(9) };
+    assert_eq!(gate.verdict(&joined(4, 44), &with_entries(credentials_with_disk(9))), Err(Refusal::Incarnation));
+    gate.verdict(&joined(5, 55), &with_entries(credentials_with_disk(9)))
+        .expect("the log of this cluster names its disk");
+    let learned = MembershipClaims { incarnation: RECOVERED, ..with_entries(credentials_with_disk(9)) };
     gate.verdict(&joined(4, 44), &learned).expect("it belongs to this cluster");
     // In a cluster that was never recovered, there is no other history.
     let founded = AdmissionGate::new(hello(1, 11), founders(3), (self::identity(), DiskOrigin::default()), None);
-    founded.verdict(&joined(4, 44), &credentials_with_disk(9)).expect("a member that joined");
+    founded.verdict(&joined(4, 44), &with_entries(credentials_with_disk(9))).expect("a member that joined");
 }

@@ -27,9 +27,9 @@ use tokio::sync::oneshot;
 use super::RaftHost;
 use super::actor::{HostActor, SharedHostResources};
 use super::inbound::HostInbound;
-use super::keep_alive::NO_GROUP;
 use super::open_storage::StorageLocation;
 use super::outbound::Relay;
+use super::pulse::NO_GROUP;
 use crate::envelope::purge::{PurgeMessage, PurgeProgress, PurgeReport, PurgeStep};
 use crate::envelope::{Carried, Envelope};
 use crate::handle::{

@@ -116,8 +116,8 @@ impl ModelGroup {
             LogWrite::Reset { to } => {
                 *self = Self { hard_state: self.hard_state, base: *to, ..Self::default() };
             }
-            LogWrite::Purge { through } => {
-                assert!(*through <= self.last().index, "a purge stays within the log");
+            LogWrite::Compact { through } => {
+                assert!(*through <= self.last().index, "a compaction stays within the log");
                 while self.entries.first().is_some_and(|entry| entry.position.index <= *through) {
                     let entry = self.entries.remove(0);
                     self.base = entry.position;

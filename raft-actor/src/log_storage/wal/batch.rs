@@ -68,7 +68,7 @@ impl<'a> RecordBatch<'a> {
                 self.entries(group, entries);
             }
             Some(LogWrite::Reset { to }) => self.add_marker_record(group, RecordKind::Reset, to.term.get(), to.index),
-            Some(LogWrite::Purge { through }) => self.add_marker_record(group, RecordKind::Purge, 0, *through),
+            Some(LogWrite::Compact { through }) => self.add_marker_record(group, RecordKind::Compact, 0, *through),
         }
     }
 

@@ -156,7 +156,7 @@ impl GroupIndex {
         self.runs.clear();
     }
 
-    fn purge(&mut self, through: LogIndex) {
+    fn compact(&mut self, through: LogIndex) {
         while let Some(run) = self.runs.front_mut() {
             if run.end() > through.next() {
                 while run.first <= through {
@@ -268,9 +268,9 @@ impl WalIndex {
                 group.shape.truncate_after(index)?;
                 group.truncate_after(index);
             }
-            RecordKind::Purge => {
-                group.shape.purge(index)?;
-                group.purge(index);
+            RecordKind::Compact => {
+                group.shape.compact(index)?;
+                group.compact(index);
             }
             RecordKind::Reset => group.reset(position),
             RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {}
@@ -371,7 +371,7 @@ mod tests {
             sample(RecordKind::Command, MOVED, 3, b"command"),
             sample(RecordKind::Configuration, 0, 6, &rmp_serde::to_vec_named(&members()).unwrap()),
             sample(RecordKind::Truncate, 0, 3, &[]),
-            sample(RecordKind::Purge, 0, 3, &[]),
+            sample(RecordKind::Compact, 0, 3, &[]),
             sample(RecordKind::Reset, 0, 9, &[]),
         ];
         let older = empty_segment(1);

@@ -82,11 +82,11 @@ impl LogMetadata {
         Ok(())
     }
 
-    pub(super) fn purge(&mut self, through: LogIndex) -> Result<(), &'static str> {
+    pub(super) fn compact(&mut self, through: LogIndex) -> Result<(), &'static str> {
         if through <= self.base.index {
             return Ok(());
         }
-        let term = self.term_at(through).ok_or("entries beyond the end are purged")?;
+        let term = self.term_at(through).ok_or("entries beyond the end are compacted")?;
         self.base = LogPosition::new(term, through);
         let begun = self.terms.partition_point(|first| first.index <= through);
         self.terms.drain(..begun);

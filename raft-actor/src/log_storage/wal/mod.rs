@@ -523,8 +523,8 @@ fn check(index: &WalIndex, writes: &[GroupWrite]) {
                 *base = to.index;
                 *last = to.index;
             }
-            Some(LogWrite::Purge { through }) => {
-                assert!(*through <= *last, "group {group} ends at {last}: cannot purge through {through}");
+            Some(LogWrite::Compact { through }) => {
+                assert!(*through <= *last, "group {group} ends at {last}: cannot compact through {through}");
                 *base = (*base).max(*through);
             }
         }

@@ -187,7 +187,7 @@ fn read_entry(
         | RecordKind::HardState
         | RecordKind::Truncate
         | RecordKind::Reset
-        | RecordKind::Purge
+        | RecordKind::Compact
         | RecordKind::Barrier
         | RecordKind::Seal => return None,
     }

@@ -49,7 +49,7 @@ pub(super) enum RecordKind {
     /// Removes all entries. The log continues after `term` and `index`.
     Reset = 8,
     /// Removes all entries through `index`.
-    Purge = 9,
+    Compact = 9,
     /// Shows that the batches before it were durable. `index` is the number of hard states that follow in the same
     /// batch: 0, or one for each group.
     Barrier = 10,
@@ -68,7 +68,7 @@ impl RecordKind {
             6 => Self::Configuration,
             7 => Self::Truncate,
             8 => Self::Reset,
-            9 => Self::Purge,
+            9 => Self::Compact,
             10 => Self::Barrier,
             11 => Self::Seal,
             _ => return None,

@@ -187,7 +187,7 @@ impl LatestHardStates {
             | RecordKind::Configuration
             | RecordKind::Truncate
             | RecordKind::Reset
-            | RecordKind::Purge
+            | RecordKind::Compact
             | RecordKind::Barrier => {}
         }
         if let Some((_, all)) = self.restated.take_if(|(left, _)| *left == 0) {

@@ -286,7 +286,7 @@ impl SalvagedLog {
                 }
                 self.group(id).apply_record(place, header, payload);
             }
-            RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Purge => {
+            RecordKind::HardState | RecordKind::Truncate | RecordKind::Reset | RecordKind::Compact => {
                 self.group(id).apply_record(place, header, payload);
             }
         }

@@ -217,7 +217,7 @@ impl SalvagedGroup {
                 self.entry(position.index, slot, found, header.flags & MOVED != 0);
             }
             RecordKind::Truncate => self.truncate_after(position.index),
-            RecordKind::Purge => self.purge(position.index),
+            RecordKind::Compact => self.compact(position.index),
             RecordKind::Reset => self.restart(position, Configuration::default()),
             RecordKind::Segment | RecordKind::GroupState | RecordKind::Barrier | RecordKind::Seal => {}
         }
@@ -260,7 +260,7 @@ impl SalvagedGroup {
         self.configurations.split_off(&through.next());
     }
 
-    fn purge(&mut self, through: LogIndex) {
+    fn compact(&mut self, through: LogIndex) {
         if through <= self.base.index {
             return;
         }
@@ -268,8 +268,8 @@ impl SalvagedGroup {
         let is_outdated = |slot: &SalvagedEntry| slot.term == Term::ZERO || slot.stretch != self.stretch;
         let base_slot = self.slot(through).copied().unwrap_or(SalvagedEntry::lost(Term::ZERO, self.stretch));
         self.base_stretch = is_outdated(&base_slot).then_some(base_slot.stretch);
-        let purged = usize::try_from(through.since(self.base.index)).unwrap_or(usize::MAX).min(self.slots.len());
-        self.slots.drain(..purged);
+        let compacted = usize::try_from(through.since(self.base.index)).unwrap_or(usize::MAX).min(self.slots.len());
+        self.slots.drain(..compacted);
         self.base = base;
         let kept = self.configurations.split_off(&through.next());
         if let Some((_, last)) = std::mem::replace(&mut self.configurations, kept).pop_last() {

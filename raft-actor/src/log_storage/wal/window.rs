@@ -88,7 +88,7 @@ impl LogWindow {
                 self.insert(index, WindowEntry { term, is_command, segment, offset });
             }
             RecordKind::Truncate => self.truncate_after(index),
-            RecordKind::Purge => {
+            RecordKind::Compact => {
                 self.base = self.base.max(index);
                 self.last = self.last.max(index);
                 while self.entries.first_key_value().is_some_and(|(first, _)| *first <= index) {

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Input, LocalChange, LogIndex, NodeId, Role, Time};
+use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Role, Time};
 
 use super::MemberSetup;
 use super::apply::ApplyProgress;
@@ -440,9 +440,9 @@ fn lead_only_if_no_voter_serves(cx: &mut PartContext<'_>, group: &Group<'_>) {
                 let id = raft_actor_core::ProposalId(cx.next_id());
                 cx.input(Input::TransferLeadership { id, to: Some(voter) });
             }
-            cx.change(LocalChange::CannotApply);
+            cx.input(Input::Machine(MachineInput::CannotApply));
         }
-        (None, false) => cx.change(LocalChange::CanApply),
+        (None, false) => cx.input(Input::Machine(MachineInput::CanApply)),
         (Some(_), false) | (None, true) => {}
     }
 }

@@ -13,7 +13,7 @@
 //!   is about to replace the state, the member even waits for that snapshot, because it would otherwise send entries that follow the
 //!   wrong state.
 //!
-//! The core lags by one more step: the member tells it with `LocalChange::CannotApply` and `CanApply` whether it may campaign.
+//! The core lags by one more step: the member tells it with `MachineInput::CannotApply` and `CanApply` whether it may campaign.
 
 use raft_actor_core::LogIndex;
 

@@ -1,6 +1,6 @@
 //! How a member stops serving because of its state machine, and how it serves again.
 
-use raft_actor_core::{Input, LocalChange, LogPosition};
+use raft_actor_core::{Input, LogPosition, MachineInput, SnapshotInput};
 
 use super::Member;
 use crate::callers::DEFAULT_TIMEOUT;
@@ -23,7 +23,7 @@ impl Member {
             GuardNotice::Agrees if self.condition.service.has_diverged() => {
                 let cx = context!(self, turn);
                 tracing::info!(node = %cx.node(), group = %cx.group(), "this node has the right state, and serves again");
-                cx.change(LocalChange::CanApply);
+                cx.input(Input::Machine(MachineInput::CanApply));
                 self.change_condition().service.end_divergence();
                 self.status.mark_urgent();
             }
@@ -77,7 +77,7 @@ impl Member {
         if !cx.service().applies_entries() {
             self.machine.halt(cx, &mut self.log_time, &mut self.pending);
         }
-        cx.change(LocalChange::CannotApply);
+        cx.input(Input::Machine(MachineInput::CannotApply));
         self.status.mark_urgent();
         // If no other member can lead, requests that wait for a leader must fail.
         self.parts.forwarding().retry_soon(cx.now);
@@ -101,13 +101,13 @@ impl Member {
                 tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
             }
             match fetched {
-                Fetched::Verified(meta) => cx.input(Input::SnapshotTaken(*meta)),
+                Fetched::Verified(meta) => cx.input(Input::Snapshot(SnapshotInput::Taken(*meta))),
                 // The core would cut the log.
                 Fetched::Unverified => self.parts.builds().on_unverified_loaded(),
             }
             self.resume_unless_installing(position, turn);
         } else {
-            cx.input(Input::SnapshotInstalled(position));
+            cx.input(Input::Snapshot(SnapshotInput::Installed(position)));
             self.resume(position, turn);
         }
     }
@@ -116,7 +116,7 @@ impl Member {
     pub(super) fn resume_unless_installing(&mut self, position: LogPosition, turn: &mut Turn) {
         // A snapshot of the leader that is being installed replaces this state, and the log after it.
         if self.raft.installing().is_none() {
-            context!(self, turn).change(LocalChange::CanApply);
+            context!(self, turn).input(Input::Machine(MachineInput::CanApply));
             self.resume(position, turn);
         }
     }

@@ -1,6 +1,8 @@
 //! Passes each effect of the core to the actor or the part that it is meant for.
 
-use raft_actor_core::{Effect, Input, LocalChange, LogIndex, NodeId, ProposalOutcome, SendSnapshotOrder};
+use raft_actor_core::{
+    Effect, Input, LeaderInput, LogIndex, NodeId, ProposalOutcome, SendSnapshotOrder, SnapshotInput,
+};
 
 use super::Member;
 use crate::envelope::Body;
@@ -44,7 +46,7 @@ impl Member {
                 if !would_overtake {
                     cx.send_body(to, is_urgent, Body::Raft(message));
                 } else {
-                    cx.change(LocalChange::EntriesProgress { peer: to, at: cx.now });
+                    cx.input(Input::Leader(LeaderInput::EntriesProgress { peer: to, at: cx.now }));
                 }
             }
             Effect::Replicate(order) => {
@@ -57,7 +59,9 @@ impl Member {
                 // The state machine gets the entries in the second half of the turn.
                 self.machine.progress.allow_through(through);
             }
-            Effect::TakeSnapshot if cx.service().only_fetches_snapshots() => cx.input(Input::SnapshotFailed),
+            Effect::TakeSnapshot if cx.service().only_fetches_snapshots() => {
+                cx.input(Input::Snapshot(SnapshotInput::Failed))
+            }
             Effect::TakeSnapshot => self.parts.snapshots().take(cx, &self.machine.progress),
             Effect::SendSnapshot(order) => self.send_snapshot(order, turn),
             Effect::InstallSnapshot(meta) => {
@@ -113,7 +117,7 @@ impl Member {
         if may_catch_up {
             self.parts.new_members().on_catch_up_begun(peer);
         } else {
-            cx.change(LocalChange::EntriesProgress { peer, at: cx.now });
+            cx.input(Input::Leader(LeaderInput::EntriesProgress { peer, at: cx.now }));
         }
         may_catch_up
     }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use raft_actor_core::{Input, InstallSnapshot, LocalChange, Message as RaftMessage, NodeId, SenderObjection};
+use raft_actor_core::{
+    IdentityInput, Input, InstallSnapshot, Message as RaftMessage, NodeId, PeerInput, SenderObjection, SnapshotInput,
+};
 
 use super::Member;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
@@ -38,14 +40,16 @@ impl Member {
             }
             MemberMessage::ForwardNotSent(ForwardNotSent { id }) => self.parts.forwarding().on_not_sent(cx, id),
             MemberMessage::PeerUnreachable(PeerUnreachable(peer)) => {
-                self.on_peer_lost(peer, Input::Unreachable(peer), turn)
+                self.on_peer_lost(peer, Input::Peer(PeerInput::Unreachable(peer)), turn)
             }
-            MemberMessage::PeerExited(PeerExited(peer)) => self.on_peer_lost(peer, Input::HungUp(peer), turn),
+            MemberMessage::PeerExited(PeerExited(peer)) => {
+                self.on_peer_lost(peer, Input::Peer(PeerInput::PeerProcessEnded(peer)), turn)
+            }
             // Only quiescent members have to act on a silent host. Others can ignore this message, because it comes again
             // as long as that host is silent.
             MemberMessage::HostSilent(HostSilent(host)) => {
                 if cx.raft.is_quiescent() {
-                    cx.input(Input::HostSilent(host));
+                    cx.input(Input::Peer(PeerInput::HostSilent(host)));
                     self.parts.mark_all();
                 }
             }
@@ -59,7 +63,7 @@ impl Member {
             MemberMessage::VotingPermission(permission) => {
                 self.parts.introductions().on_permission(cx, permission);
                 if permission.is_granted {
-                    cx.input(Input::SuffrageGranted);
+                    cx.input(Input::Identity(IdentityInput::MayVote));
                 }
             }
             // The node handles this itself, because there is no member before it.
@@ -219,7 +223,9 @@ impl Member {
             Carried::CommitNotice(term, through) => {
                 commit_notices::receive_notice(cx, &mut self.leader_has, from, term, through)
             }
-            Carried::FollowerNotice { term, notice } => cx.change(LocalChange::FollowerNotice { from, term, notice }),
+            Carried::FollowerNotice { term, notice } => {
+                cx.input(Input::Peer(PeerInput::FollowerNotice { from, term, notice }))
+            }
             Carried::CanStop { id, timeout_ms, term, member } => {
                 // The question is accepted or refused like one forwarded change.
                 let requests = vec![bytes::Bytes::new()];
@@ -254,7 +260,7 @@ impl Member {
                 self.parts.builds().on_report(cx, from, *report, commit, wants_answer)
             }
             Carried::Precedence(precedence) => {
-                cx.change(LocalChange::Precedence { from, precedence });
+                cx.input(Input::Peer(PeerInput::Precedence { from, precedence }));
                 self.parts.precedences().on_report(cx.now);
             }
             Carried::AsksClock { id } => self.parts.clock_check().answer(cx, from, id),
@@ -326,11 +332,6 @@ impl Member {
             if self.stopped.is_some() {
                 return;
             }
-        } else if let RaftMessage::PreVoteReply(reply) = &message
-            && !self.links.carrier_readers.contains(from)
-            && let Some(notice) = self.denied_pre_votes.decode(cx.raft, from, reply)
-        {
-            return cx.change(LocalChange::FollowerNotice { from, term: reply.term, notice });
         }
         if let Some(notice) = self.raft.notice_for(from, &message) {
             let cx = context!(self, turn);
@@ -492,14 +493,14 @@ impl Member {
             SnapshotDone::Taken(meta) => {
                 self.status.set_snapshot_failure(None);
                 let through = meta.position.index;
-                (Input::SnapshotTaken(*meta), Ok(through))
+                (Input::Snapshot(SnapshotInput::Taken(*meta)), Ok(through))
             }
             SnapshotDone::Failed(error) => {
                 // Otherwise the state machine has not tried, for example because it is a standby.
                 if !matches!(*error, SnapshotError::Over { .. }) {
                     self.status.set_snapshot_failure(Some(error.to_string()));
                 }
-                (Input::SnapshotFailed, Err(TakeSnapshotError::Failed(error)))
+                (Input::Snapshot(SnapshotInput::Failed), Err(TakeSnapshotError::Failed(error)))
             }
             SnapshotDone::Restored(position) => {
                 self.status.set_snapshot_failure(None);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use litemap::LiteMap;
-use raft_actor_core::{Input, LocalChange, LogIndex, NodeId, Raft, Role, Time};
+use raft_actor_core::{Input, LeaderInput, LogIndex, NodeId, Raft, Role, Time};
 
 use super::apply::MachineFeed;
 use super::commit_notices::CommitNoticeSchedule;
@@ -33,7 +33,6 @@ use super::time::late_heartbeats;
 use super::time::log_time::LogTime;
 use super::versions::CommandVersions;
 use super::{GroupStopped, MemberLinks, MemberSetup, Turn};
-use crate::envelope::released_forms::DeniedPreVotes;
 use crate::handle::{CollectedRequests, StopReason};
 use crate::log_storage::GroupSpaceUsage;
 use crate::member_recipient::MemberKey;
@@ -99,7 +98,6 @@ pub(super) struct Member {
     configuration: Option<ConfigurationMark>,
     /// The last applied entry when the log's actor was told how much log a snapshot would free.
     reported_applied: LogIndex,
-    denied_pre_votes: DeniedPreVotes,
     stopped: Option<StopReason>,
 }
 
@@ -130,7 +128,6 @@ impl Member {
             requests_waker: setup.links.address.requests_waker(),
             configuration: None,
             reported_applied: LogIndex::ZERO,
-            denied_pre_votes: DeniedPreVotes::default(),
             stopped: None,
             status: StatusPublisher::new(
                 setup.status,
@@ -149,7 +146,7 @@ impl Member {
     pub(super) fn start(&mut self, turn: &mut Turn) {
         let cx = context!(self, turn);
         self.parts.introductions().start(cx);
-        cx.change(LocalChange::CheckPresenceBeforePromotions);
+        cx.input(Input::Leader(LeaderInput::CheckPresenceBeforePromotions));
         self.parts.snapshots().report_size(cx, &self.space_usage);
         self.parts.snapshots().drop_inherited_tail(cx);
         self.requests_waker.wake_by_ref();

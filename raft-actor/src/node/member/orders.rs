@@ -66,7 +66,7 @@ impl Member {
             }
             Order::ReplanSpread => self.parts.leader_spread().replan(),
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
-            Order::CompactThrough(index) => self.parts.snapshots().purge_with_tail(cx, index),
+            Order::CompactThrough(index) => self.parts.snapshots().compact_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),
             Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
             Order::FetchOffered(offer) => self.parts.snapshot_fetch().fetch_offered(cx, offer),
@@ -185,7 +185,7 @@ impl Member {
             self.parts.rehearsals().failing.on_alarm_moved();
         }
         if applied.ends_replay || self.versions.ends_rules_by_bytes(applied) {
-            self.parts.snapshots().purge_through(applied.through);
+            self.parts.snapshots().compact_through(applied.through);
             self.parts.new_members().on_replay_ended(applied.through);
         }
         if applied.through >= self.machine.measures_log_at {

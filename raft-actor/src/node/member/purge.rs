@@ -25,7 +25,7 @@ impl Member {
                     cx.order(Order::Propose(OwnEntry::Purge(through, answer)));
                 }
             }
-            MemberPurgeRequest::Compact(through) => self.parts.snapshots().purge_with_tail(cx, through),
+            MemberPurgeRequest::Compact(through) => self.parts.snapshots().compact_with_tail(cx, through),
             MemberPurgeRequest::EraseMachine(answer) => self.machine.actor.do_send(EraseDeleted(answer)),
         }
     }

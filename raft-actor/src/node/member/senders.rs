@@ -1,6 +1,6 @@
 //! Tells the core from which disk and which founding the messages of a peer come.
 
-use raft_actor_core::{DirectoryId, Input, Introduction, LocalChange, NodeId, SenderObjection};
+use raft_actor_core::{DirectoryId, IdentityInput, Input, Introduction, NodeId, SenderObjection};
 
 use super::Member;
 use crate::node::membership::introductions;
@@ -9,7 +9,7 @@ use crate::transport::FlowControlCredit;
 
 impl Member {
     pub(super) fn on_peer_connected(&mut self, connected: PeerIntroduced, turn: &mut Turn) {
-        let PeerIntroduced { peer, directory, sends_introductions, bound } = connected;
+        let PeerIntroduced { peer, directory, bound } = connected;
         // The peer may have restarted, even with another build.
         self.parts.builds().on_peer_connected(peer);
         self.versions.forget_peer(peer);
@@ -19,10 +19,9 @@ impl Member {
         self.log_time.on_peer_connected(peer);
         self.precedence.repeat_soon();
         if let Some(directory) = bound {
-            cx.change(LocalChange::DiskBound { peer, directory });
+            cx.input(Input::Identity(IdentityInput::DiskBound { peer, directory }));
         }
-        cx.input(Input::Met { peer, directory });
-        cx.change(LocalChange::PeerBuild { peer, sends_introductions });
+        cx.input(Input::Identity(IdentityInput::Met { peer, directory }));
     }
 
     /// The next message comes from another disk than the last one of this peer.
@@ -31,7 +30,7 @@ impl Member {
         self.parts.introductions().on_peer_connected(peer);
         let cx = context!(self, turn);
         self.parts.new_members().on_disk(cx, peer, directory);
-        cx.input(Input::Met { peer, directory });
+        cx.input(Input::Identity(IdentityInput::Met { peer, directory }));
         self.work(turn);
     }
 
@@ -45,7 +44,7 @@ impl Member {
     ) {
         let is_foreign = |member: &Self| member.raft.objection_to(from) == Some(SenderObjection::OtherFounding);
         let was_foreign = is_foreign(self);
-        context!(self, turn).introduction(from, introduction);
+        context!(self, turn).input(Input::Identity(IdentityInput::Introduced { from, introduction }));
         self.work(turn);
         let is_foreign = is_foreign(self);
         let cx = context!(self, turn);

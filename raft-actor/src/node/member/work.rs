@@ -4,7 +4,7 @@
 //! The attributes `inline` and `cold` on the path of a step, here and in the core, save 6 % of the processor time of
 //! `raft-bench --clients 1`. That is the median of seven rounds, in which both builds shared one processor.
 
-use raft_actor_core::{Input, Introduction, LocalChange, NodeId};
+use raft_actor_core::Input;
 
 use super::Member;
 use crate::callers::Failure;
@@ -13,7 +13,6 @@ use crate::handle::StopReason;
 use crate::node::Turn;
 use crate::node::context::{CoreInput, Order};
 use crate::node::membership::peer_addresses::ConfigurationMark;
-use crate::observer::before_local_change;
 use crate::remedy::Remedy;
 use crate::state_machine::guard::GuardOrder;
 
@@ -41,9 +40,8 @@ impl Member {
                     }
                     CoreInput::Persisted(seq) => self.step(|| Input::Persisted(seq), turn),
                     CoreInput::Applied(index) => self.step(|| Input::Applied(index), turn),
+                    CoreInput::Read(id, kind) => self.step(|| Input::Read { id, kind }, turn),
                     CoreInput::Other(input) => self.step(|| *input, turn),
-                    CoreInput::Local(change) => self.step_local(change, turn),
-                    CoreInput::Introduction(from, introduction) => self.step_introduction(from, *introduction, turn),
                 }
             } else if let Some(order) = turn.queue.orders.pop_front() {
                 self.carry_out(order, turn);
@@ -70,32 +68,8 @@ impl Member {
         let links = &self.links;
         let group = self.links.streams.group;
         links.observer.iter().for_each(|observer| observer.before(group, &self.raft, &input));
-        let before = links.handles.events.before(&self.raft, Some(&input));
+        let before = links.handles.events.before(&self.raft, &input);
         self.raft.step(turn.now, input, &mut turn.effects);
-        self.after_step(before, turn);
-    }
-
-    /// Like [`step`](Self::step), for a change at this node.
-    #[inline(never)]
-    fn step_local(&mut self, change: LocalChange, turn: &mut Turn) {
-        let links = &self.links;
-        let group = self.links.streams.group;
-        self.log_time.count_time_if_quiescent(&self.raft, turn.now);
-        links.observer.iter().for_each(|observer| before_local_change(&**observer, group, &self.raft, &change));
-        let before = links.handles.events.before(&self.raft, None);
-        self.raft.step_local(turn.now, change, &mut turn.effects);
-        self.after_step(before, turn);
-    }
-
-    /// Like [`step`](Self::step), for the introduction of another member.
-    #[cold]
-    fn step_introduction(&mut self, from: NodeId, introduction: Introduction, turn: &mut Turn) {
-        let links = &self.links;
-        let group = self.links.streams.group;
-        self.log_time.count_time_if_quiescent(&self.raft, turn.now);
-        links.observer.iter().for_each(|observer| observer.before_introduction(group, &self.raft, from, &introduction));
-        let before = links.handles.events.before(&self.raft, None);
-        self.raft.step_introduction(turn.now, from, introduction, &mut turn.effects);
         self.after_step(before, turn);
     }
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    ChangeOrigin, Configuration, DesiredMembership, Input, LocalChange, LogPosition, MembershipChangeState,
-    MembershipRefusal, NodeId, PresenceCheck, PresenceFindings, ProposalId, QuorumShortfall, ReadId, Term, Time,
+    ChangeOrigin, Configuration, DesiredMembership, Input, LeaderInput, LogPosition, MembershipChangeState,
+    MembershipRefusal, NodeId, PresenceCheck, PresenceFindings, ProposalId, QuorumShortfall, ReadId, ReadKind, Term,
+    Time,
 };
 
 use super::removal;
@@ -198,7 +199,7 @@ impl Changes {
             self.checking.push((check, change));
             // No caller waits for this read. It makes the core ask all members at once.
             let id = ReadId(cx.next_id());
-            cx.input(Input::Read { id });
+            cx.input(Input::Read { id, kind: ReadKind::AskAll });
             cx.order(Order::CheckChanges);
         }
     }
@@ -276,7 +277,7 @@ impl Changes {
             (None, _) => return Some(change),
             (Some(Err(shortfall)), _) => change.answer(Err(MembershipError::MajorityAtRisk { shortfall })),
             (Some(Ok(())), ChangePurpose::Change(origin)) => {
-                cx.change(LocalChange::NextChangeOrigin(origin));
+                cx.input(Input::Leader(LeaderInput::NextChangeOrigin(origin)));
                 cx.input(Input::ChangeMembership { id: ProposalId(0), membership: change.wanted.clone() });
                 self.proposing = Some(change);
             }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_actor_core::{LocalChange, NodeId, Time};
+use raft_actor_core::{IdentityInput, Input, NodeId, Time};
 
 use super::introductions::JoiningHost;
 use crate::node::context::PartContext;
@@ -38,7 +38,7 @@ impl GroupSearch {
             !self.hosts_without.contains(host) && cx.raft.has_expected_group(*host).unwrap_or(is_patient)
         });
         let Some(first) = hosts.first() else {
-            cx.change(LocalChange::GroupIsNew);
+            cx.input(Input::Identity(IdentityInput::GroupIsNew));
             return None;
         };
         self.obstacle = (!is_patient)

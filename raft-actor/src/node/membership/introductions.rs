@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor_core::{DirectoryId, GroupId, Introduction, LocalChange, LogIndex, NodeId, Raft, SenderObjection, Time};
+use raft_actor_core::{
+    DirectoryId, GroupId, IdentityInput, Input, Introduction, LogIndex, NodeId, Raft, SenderObjection, Time,
+};
 
 use super::group_search::GroupSearch;
 use crate::envelope::{Carried, PeerMessage};
@@ -86,9 +88,9 @@ impl Introductions {
 
     fn tell_core(&self, cx: &mut PartContext<'_>) {
         if self.permission.replaces_disk {
-            cx.change(LocalChange::ReplacesDisk);
+            cx.input(Input::Identity(IdentityInput::ReplacesDisk));
         }
-        cx.change(LocalChange::Joined(self.permission.has_joined || self.needs_record));
+        cx.input(Input::Identity(IdentityInput::Joined(self.permission.has_joined || self.needs_record)));
     }
 
     /// A leader has reached this member before it has got any entry from one. So the group exists, and this disk joins it, unless

@@ -6,13 +6,10 @@
 //! Nothing shows that a disk of an idle group has become slow. So the leader first appends an entry, and hands over only if
 //! the selected voter stores it promptly.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::{GroupId, LogIndex, NodeId, PeerState, ProposalId, Raft, Time};
 
-use super::precedences;
-use crate::executable::PeerExecutables;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::{Part, RoleChange};
 use crate::node::requests::proposals::{self, OwnEntry};
@@ -27,7 +24,6 @@ const RETRY_AFTER_MAX: u32 = 96;
 
 /// When a leader next checks whether to hand over to the voter that its group selects.
 pub(crate) struct LeaderSpread {
-    executables: Arc<PeerExecutables>,
     is_wanted: bool,
     election_timeout: Duration,
     /// Whether the role, the members or their priorities have changed since `check_at` was set.
@@ -51,7 +47,6 @@ impl Part for LeaderSpread {
             election_timeout: setup.raft.settings().election_timeout_min(),
             check_at: Time::NEVER,
             retry_after: CHECK_AFTER,
-            executables: Arc::clone(&setup.executables),
             must_plan: false,
             test_entry: None,
             retry_at: Time::ZERO,
@@ -113,7 +108,7 @@ impl LeaderSpread {
             return;
         }
         self.check_at = Time::NEVER;
-        self.selected = selected_voter(cx.group(), cx.raft, &self.executables);
+        self.selected = selected_voter(cx.group(), cx.raft);
         let test_entry = self.test_entry.take();
         let Some(to) = self.selected else { return };
         if !cx.is_leader() || to == cx.node() || cx.condition.stop.is_shutting_down() {
@@ -136,13 +131,13 @@ impl LeaderSpread {
 }
 
 /// Returns the voter that should lead, unless the members are being changed.
-fn selected_voter(group: GroupId, raft: &Raft, executables: &PeerExecutables) -> Option<NodeId> {
+fn selected_voter(group: GroupId, raft: &Raft) -> Option<NodeId> {
     let configuration = Some(raft.log().configuration()).filter(|configuration| configuration.is_settled())?;
     let voters = Vec::from_iter(configuration.voters.iter().copied());
     let first = *voters.get(select(group, u32::try_from(voters.len()).ok()?) as usize)?;
     let highest = with_highest(voters, |id| raft.precedence(id).priority);
     // Members differ in what they know about a voter that is down. So only the groups of that voter may depend on its priority.
-    if highest.contains(&first) || !precedences::do_all_report(raft, executables) {
+    if highest.contains(&first) {
         return Some(first);
     }
     select_again(group, configuration.voters.len(), &highest)

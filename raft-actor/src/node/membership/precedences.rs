@@ -1,11 +1,8 @@
 //! Tells the other members that this one should rather not lead, and shows what they have said.
 
-use std::sync::Arc;
-
-use raft_actor_core::{NodeId, Precedence, Raft, Time};
+use raft_actor_core::{NodeId, Precedence, Time};
 
 use crate::envelope::Carried;
-use crate::executable::PeerExecutables;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::Part;
@@ -49,21 +46,14 @@ impl PrecedenceReporter {
     }
 }
 
-/// Returns whether no member is known to run an earlier release. That would report no priority, and would spread leaders without them.
-/// So the members would hand the leadership back and forth.
-pub(super) fn do_all_report(raft: &Raft, executables: &PeerExecutables) -> bool {
-    !raft.log().configuration().members().into_iter().any(|member| executables.is_unnamed(member))
-}
-
-/// Keeps the precedences in the status up to date. It shows none until [all members report](do_all_report), because the entities plan by it.
+/// Keeps the precedences in the status up to date.
 pub(crate) struct ShownPrecedences {
-    executables: Arc<PeerExecutables>,
     check_at: Time,
 }
 
 impl Part for ShownPrecedences {
-    fn from_setup(setup: &MemberSetup) -> Self {
-        Self { executables: Arc::clone(&setup.executables), check_at: Time::NEVER }
+    fn from_setup(_: &MemberSetup) -> Self {
+        Self { check_at: Time::NEVER }
     }
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
@@ -81,8 +71,7 @@ impl ShownPrecedences {
         let lower: Box<[_]> = cx.raft.lower_precedences().collect();
         let check_after = cx.raft.settings().election_timeout_min() * CHECK_AFTER;
         self.check_at = if lower.is_empty() { Time::NEVER } else { cx.now.after(check_after) };
-        let is_shown = lower.is_empty() || do_all_report(cx.raft, &self.executables);
-        if status.set_precedences(if is_shown { lower } else { Box::default() }) {
+        if status.set_precedences(lower) {
             cx.order(Order::ReplanSpread);
         }
     }

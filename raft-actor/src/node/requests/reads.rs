@@ -1,7 +1,7 @@
 //! Linearizable reads (§8, dissertation 6.4): the core confirms a read index, and the state machine answers once it
 //! has applied the log through that index. The callers wait in [`pending`](super::pending) meanwhile.
 
-use raft_actor_core::{Input, LocalChange, NodeId, ReadId};
+use raft_actor_core::{Input, NodeId, ReadId, ReadKind};
 
 use super::incoming;
 use super::leader_request::LeaderRequest;
@@ -40,11 +40,8 @@ impl ReadIndexRequests {
         if let Some(held) = &mut self.held {
             return held.push((id, by_lease));
         }
-        if by_lease && self.may_use_lease(cx) {
-            cx.input(Input::ReadByLease { id });
-        } else {
-            cx.change(LocalChange::ClientRead { id });
-        }
+        let kind = if by_lease && self.may_use_lease(cx) { ReadKind::ByLease } else { ReadKind::AskNearest };
+        cx.input(Input::Read { id, kind });
     }
 
     fn may_use_lease(&mut self, cx: &PartContext<'_>) -> bool {
@@ -74,7 +71,7 @@ impl ReadIndexRequests {
         let by_lease = forward.kind == ForwardKind::LeaseReadIndex && self.may_use_lease(cx);
         match forward.term {
             Some(term) if !by_lease && !self.is_holding() => {
-                cx.change(LocalChange::FollowerRead { id, from: origin, term })
+                cx.input(Input::Read { id, kind: ReadKind::ForFollower { from: origin, term } })
             }
             Some(_) | None => self.request_read_index(cx, id, by_lease),
         }

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::Ordering;
 
-use raft_actor_core::{DiskSpace, Input, LocalChange, Time};
+use raft_actor_core::{DiskInput, DiskSpace, Input, SnapshotInput, Time};
 
 use crate::callers::Failure;
 use crate::envelope::ForwardError;
@@ -55,14 +55,14 @@ impl SpaceRecovery {
     /// Takes a snapshot, unless one is being taken anyway, and compacts the log except for a tail of this size.
     pub(super) fn begin_freeing(&mut self, cx: &mut PartContext<'_>, tail_bytes_max: u64) {
         self.is_freeing = true;
-        cx.change(LocalChange::LogTailLimit(Some(tail_bytes_max)));
-        cx.input(Input::TakeSnapshot);
+        cx.input(Input::Disk(DiskInput::LogTailLimit(Some(tail_bytes_max))));
+        cx.input(Input::Snapshot(SnapshotInput::Requested));
     }
 
     /// Tells the log's actor how the snapshot that it waits for has ended, if there is one.
     pub(super) fn end_freeing(&mut self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage, has_failed: bool) {
         if std::mem::take(&mut self.is_freeing) {
-            cx.change(LocalChange::LogTailLimit(None));
+            cx.input(Input::Disk(DiskInput::LogTailLimit(None)));
             report_log_size(cx, usage);
             usage.report_reclaim_outcome(has_failed);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use litemap::LiteMap;
-use raft_actor_core::{Input, LocalChange, LogIndex, LogPosition, SnapshotMeta, Time};
+use raft_actor_core::{DiskInput, Input, LogIndex, LogPosition, SnapshotInput, SnapshotMeta, Time};
 use tokio::sync::oneshot;
 
 use super::MemberSetup;
@@ -74,7 +74,7 @@ pub(crate) struct Snapshots {
     pub(super) turns: SnapshotTurns,
     space: SpaceRecovery,
     /// The entry through which the log has to be compacted, and when to try that next.
-    purge: Option<(LogIndex, Time)>,
+    wanted_compaction: Option<(LogIndex, Time)>,
     /// See [`StateAtStart::inherited_through`](crate::state_machine::guard::StateAtStart::inherited_through).
     inherited_through: LogIndex,
     store: SnapshotStore,
@@ -106,7 +106,7 @@ impl SnapshotDamaged {
         if is_newest {
             tracing::error!(node = %cx.node(), group = %cx.group(), error = %self.error,
                 "a snapshot cannot be read any more; another one is taken in its place");
-            cx.input(Input::SnapshotLost);
+            cx.input(Input::Snapshot(SnapshotInput::Lost));
         }
         if let Some(caller) = self.caller {
             drop(caller.send(Err(self.error)));
@@ -130,7 +130,7 @@ impl Part for Snapshots {
             sessions: setup.sessions.clone(),
             turns: SnapshotTurns::new(setup.machine.actor.clone().recipient(), setup.staggers_snapshots_from_bytes),
             space: SpaceRecovery::default(),
-            purge: None,
+            wanted_compaction: None,
             inherited_through: setup.start.state.inherited_through,
             store: setup.links.streams.snapshots.clone(),
             reader_is_fast: setup.links.streams.reader_is_fast,
@@ -139,13 +139,13 @@ impl Part for Snapshots {
     }
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
-        let purge_at = if cx.raft.is_taking_snapshot() { None } else { self.purge.map(|(_, at)| at) };
-        let callers = self.callers.iter().map(|caller| caller.deadline).chain(purge_at);
+        let compact_at = if cx.raft.is_taking_snapshot() { None } else { self.wanted_compaction.map(|(_, at)| at) };
+        let callers = self.callers.iter().map(|caller| caller.deadline).chain(compact_at);
         callers.fold(self.turns.next_deadline().min(self.space.next_deadline(cx)), Time::min)
     }
 
     fn watches(&self, _: &PartContext<'_>) -> bool {
-        !self.callers.is_empty() || self.turns.is_waiting() || self.awaits_proof || self.purge.is_some()
+        !self.callers.is_empty() || self.turns.is_waiting() || self.awaits_proof || self.wanted_compaction.is_some()
     }
 
     fn on_role_change(&mut self, _: &RoleChange) {
@@ -166,8 +166,8 @@ impl Snapshots {
     pub(super) fn report_size(&self, cx: &mut PartContext<'_>, usage: &GroupSpaceUsage) {
         let bytes = self.store.newest().map_or(0, |newest| newest.id().size_bytes);
         usage.snapshot_bytes.store(bytes, Ordering::Relaxed);
-        cx.change(LocalChange::SnapshotSize(bytes));
-        cx.change(LocalChange::PostponeSnapshots(bytes.saturating_mul(self.expansion.into())));
+        cx.input(Input::Snapshot(SnapshotInput::Size(bytes)));
+        cx.input(Input::Snapshot(SnapshotInput::Postpone(bytes.saturating_mul(self.expansion.into()))));
     }
 
     /// Asks the state machine for a snapshot, when it is this member's turn. The state machine first applies the entries
@@ -222,14 +222,14 @@ impl Snapshots {
         // applied.
         if !self.is_taking && cx.raft.installing().is_none() && self.callers.iter().any(is_ready) {
             self.requested_through = cx.raft.applied();
-            cx.input(Input::TakeSnapshot);
+            cx.input(Input::Snapshot(SnapshotInput::Requested));
             cx.order(Order::SnapshotRequested);
         }
     }
 
     /// Replaces the log through this entry by a snapshot. So no later build applies these entries, here or on a new member.
-    pub(super) fn purge_through(&mut self, index: LogIndex) {
-        self.purge = Some((index, Time::ZERO));
+    pub(super) fn compact_through(&mut self, index: LogIndex) {
+        self.wanted_compaction = Some((index, Time::ZERO));
     }
 
     /// The state machine has made the state of its last stop the newest snapshot. A further snapshot would hold what this build makes of
@@ -238,45 +238,45 @@ impl Snapshots {
         let index = meta.position.index;
         let is_busy = cx.raft.is_taking_snapshot() || cx.raft.installing().is_some();
         if is_busy || !cx.raft.log().contains(meta.position) {
-            return self.purge_through(index);
+            return self.compact_through(index);
         }
-        cx.input(Input::SnapshotTaken(meta));
+        cx.input(Input::Snapshot(SnapshotInput::Taken(meta)));
         cx.order(Order::CompactThrough(index));
     }
 
-    /// Like [`purge_through`](Self::purge_through), but also if a snapshot covers the entry already. The caller repeats this until
+    /// Like [`compact_through`](Self::compact_through), but also if a snapshot covers the entry already. The caller repeats this until
     /// the entry has left the log.
-    pub(super) fn purge_with_tail(&mut self, cx: &mut PartContext<'_>, index: LogIndex) {
-        if self.purge.is_some() || self.space.is_freeing() || cx.raft.log().base().index >= index {
+    pub(super) fn compact_with_tail(&mut self, cx: &mut PartContext<'_>, index: LogIndex) {
+        if self.wanted_compaction.is_some() || self.space.is_freeing() || cx.raft.log().base().index >= index {
             return;
         }
         if cx.raft.snapshot().is_some_and(|snapshot| snapshot.position.index >= index) {
-            cx.change(LocalChange::LogTailLimit(Some(0)));
-            cx.input(Input::TakeSnapshot);
-            cx.change(LocalChange::LogTailLimit(None));
+            cx.input(Input::Disk(DiskInput::LogTailLimit(Some(0))));
+            cx.input(Input::Snapshot(SnapshotInput::Requested));
+            cx.input(Input::Disk(DiskInput::LogTailLimit(None)));
         } else {
-            self.purge_through(index);
+            self.compact_through(index);
         }
     }
 
     /// A new build checks no entry that its snapshot or its database covers. So another member must get a snapshot, and not apply them
     /// by new rules.
     pub(super) fn drop_inherited_tail(&mut self, cx: &mut PartContext<'_>) {
-        self.purge_with_tail(cx, self.inherited_through);
+        self.compact_with_tail(cx, self.inherited_through);
     }
 
-    fn purge_if_wanted(&mut self, cx: &mut PartContext<'_>) {
-        let Some((through, at)) = self.purge else { return };
+    fn compact_if_wanted(&mut self, cx: &mut PartContext<'_>) {
+        let Some((through, at)) = self.wanted_compaction else { return };
         if cx.raft.snapshot().is_some_and(|snapshot| snapshot.position.index >= through) {
-            self.purge = None;
+            self.wanted_compaction = None;
             if !self.space.is_freeing() {
-                cx.change(LocalChange::LogTailLimit(None));
+                cx.input(Input::Disk(DiskInput::LogTailLimit(None)));
             }
         } else if cx.now >= at && !cx.raft.is_taking_snapshot() {
             // A snapshot that has already begun may end before the entry, and the core would ignore a request for another one.
-            self.purge = Some((through, cx.now.after(10 * cx.raft.settings().election_timeout_min())));
-            cx.change(LocalChange::LogTailLimit(Some(0)));
-            cx.input(Input::TakeSnapshot);
+            self.wanted_compaction = Some((through, cx.now.after(10 * cx.raft.settings().election_timeout_min())));
+            cx.input(Input::Disk(DiskInput::LogTailLimit(Some(0))));
+            cx.input(Input::Snapshot(SnapshotInput::Requested));
         }
     }
 
@@ -333,9 +333,9 @@ impl Snapshots {
                     usage.machine.get_or_init(|| Arc::clone(space));
                 }
             }
-            DiskSpaceNotice::Allowance(bytes) => cx.change(LocalChange::FullDiskAllowance(bytes)),
+            DiskSpaceNotice::Allowance(bytes) => cx.input(Input::Disk(DiskInput::FullDiskAllowance(bytes))),
             DiskSpaceNotice::Changed(space) => {
-                cx.change(LocalChange::DiskSpace(space));
+                cx.input(Input::Disk(DiskInput::Space(space)));
                 status.mark_urgent();
                 self.space.forget_last_transfer();
             }
@@ -363,7 +363,7 @@ impl Snapshots {
         }
         self.turns.is_urgent &= !self.callers.is_empty();
         self.request_for_callers(cx);
-        self.purge_if_wanted(cx);
+        self.compact_if_wanted(cx);
         self.turns.run(cx, !self.callers.is_empty() || self.space.is_freeing());
         self.space.transfer_if_due(cx);
     }

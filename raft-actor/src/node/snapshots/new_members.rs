@@ -147,7 +147,7 @@ impl NewMembers {
         }
         // The core tries again after a heartbeat, which a quiescent leader would not send.
         if cx.raft.is_quiescent() {
-            cx.input(Input::Stirred);
+            cx.input(Input::Woken);
         }
         false
     }

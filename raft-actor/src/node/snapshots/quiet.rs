@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use actix::Recipient;
-use raft_actor_core::{Entries, Input, LogIndex, SameTermRun, Time};
+use raft_actor_core::{Entries, Input, LogIndex, SameTermRun, SnapshotInput, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::builds::{LastCommand, QUIET_TIME, QuietRule};
@@ -71,7 +71,7 @@ impl QuietSnapshots {
         match answered.try_recv() {
             Ok(bytes) => {
                 if is_free(cx, apply, measured) && self.rule.on_measured(cx.now, measured, bytes, last) {
-                    cx.input(Input::TakeSnapshot);
+                    cx.input(Input::Snapshot(SnapshotInput::Requested));
                 }
             }
             Err(TryRecvError::Empty) => self.measuring = Some((measured, answered)),

@@ -1,7 +1,7 @@
 //! Tells a leader's core, while nothing is committed, to which peers its entries still make progress. The core gives way if these
 //! are no majority.
 
-use raft_actor_core::{LocalChange, LogIndex, NodeId, Time};
+use raft_actor_core::{Input, LeaderInput, LogIndex, NodeId, Time};
 
 use super::own::ack_delay;
 use super::rules::SAMPLE_EVERY;
@@ -33,10 +33,10 @@ pub(super) fn check_replication(cx: &mut PartContext<'_>, links: Option<&LinkMon
     let raft = cx.raft;
     for (peer, _) in raft.peers() {
         if let Some(at) = arrived_at(cx, links, peer) {
-            cx.change(LocalChange::EntriesProgress { peer, at });
+            cx.input(Input::Leader(LeaderInput::EntriesProgress { peer, at }));
         }
     }
-    cx.change(LocalChange::CheckReplication);
+    cx.input(Input::Leader(LeaderInput::CheckReplication));
 }
 
 fn arrived_at(cx: &PartContext<'_>, links: Option<&LinkMonitor>, peer: NodeId) -> Option<Time> {

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor_core::{LocalChange, NodeId, ProposalId, SuccessorRank, Time};
+use raft_actor_core::{Input, LeaderInput, NodeId, ProposalId, SuccessorRank, Time};
 
 use super::context::{Order, PartContext};
 use super::membership::leader_spread;
@@ -108,7 +108,7 @@ impl Speeds {
                 _ if self.is_too_slow(cx, voter) => SuccessorRank::TooSlow,
                 _ => SuccessorRank::Able,
             };
-            cx.change(LocalChange::Successor { voter, rank });
+            cx.input(Input::Leader(LeaderInput::Successor { voter, rank }));
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{LocalChange, LogIndex, NodeId, Raft, Time};
+use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Raft, Time};
 
 use super::arrivals::CommitWatch;
 use super::rules::{NOTICED, SAMPLE_EVERY};
@@ -96,7 +96,7 @@ impl OwnSpeed {
         // The same rules suit a member that stops: it refuses transfers, and leads only if no other member can.
         let is_far_behind = is_far_behind || cx.condition.stop.is_announced();
         if std::mem::replace(&mut self.is_far_behind, is_far_behind) != is_far_behind {
-            cx.change(LocalChange::FarBehind(is_far_behind));
+            cx.input(Input::Machine(MachineInput::FarBehind(is_far_behind)));
         }
     }
 

@@ -73,7 +73,7 @@ impl GroupHistory {
             }
             4 if kept > self.covered => {
                 self.save_snapshot(disk, group, kept);
-                LogWrite::Purge { through: index(kept.saturating_sub(count / 4) as u64) }
+                LogWrite::Compact { through: index(kept.saturating_sub(count / 4) as u64) }
             }
             choice => LogWrite::Append(self.extend(last, count, choice > 7, random)),
         }

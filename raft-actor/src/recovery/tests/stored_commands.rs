@@ -34,8 +34,8 @@ impl Running {
         }
     }
 
-    fn purge(&mut self, group: u64, through: u64) {
-        self.write(group, LogWrite::Purge { through: index(through) });
+    fn compact(&mut self, group: u64, through: u64) {
+        self.write(group, LogWrite::Compact { through: index(through) });
     }
 
     fn open(&self, group: u64, from: u64, window_entries_max: usize) -> Result<StoredLog, RecoveryError> {
@@ -68,11 +68,11 @@ fn every_window_size_gives_the_present_entries_of_one_group() {
     node.append(1, 1, 1..=60);
     node.write(1, LogWrite::Replace(vec![entry(2, 41, entry::plain(&text(1, 2, 41)))].into()));
     node.append(1, 2, 42..=50);
-    node.purge(1, 20);
+    node.compact(1, 20);
     // The other group makes the log move those entries out of their segments.
     for round in 0..20 {
         node.append(2, 1, round * 50 + 1..=round * 50 + 50);
-        node.purge(2, round * 50 + 45);
+        node.compact(2, round * 50 + 45);
     }
     assert!(!node.disk.files().iter().any(|file| file.ends_with("segment-0000000001.wal")));
     node.append(1, 2, 51..=55);
@@ -115,7 +115,7 @@ fn entries_that_the_node_removes_meanwhile_are_named() {
     node.append(1, 1, 1..=300);
     let mut log = node.open(1, 0, 10).expect("it opens");
     assert_eq!(log.by_ref().take(10).map(|command| position(1, command)).last(), Some((10, 1)));
-    node.purge(1, 290);
+    node.compact(1, 290);
     node.append(1, 1, 301..=500);
     let gap = log.next();
     assert!(

@@ -10,13 +10,12 @@ use bytes::Bytes;
 use raft_actor_core::LogIndex;
 use serde::Serialize;
 
-use super::apply_context::ApplyContext;
 use super::date_and_random::GivenDate;
 use super::rollback::Rollback;
 use super::told::{Told, ToldMessage};
 use super::variants::VariantRecorder;
 
-/// The part of an [`ApplyContext`] for a state machine that contains others.
+/// The part of an [`ApplyContext`](crate::ApplyContext) for a state machine that contains others.
 #[derive(Debug)]
 pub struct Nesting<'a> {
     /// A value that the enclosing state machine attaches, as a shard does for its entities. The framework leaves it empty.
@@ -111,7 +110,7 @@ impl Nesting<'_> {
         id
     }
 
-    /// Takes the error of [`fail`](ApplyContext::fail), for a state machine that has passed this context to one within itself.
+    /// Takes the error of [`fail`](crate::ApplyContext::fail), for a state machine that has passed this context to one within itself.
     pub fn take_failure(&mut self) -> Option<io::Error> {
         self.failed.take()
     }

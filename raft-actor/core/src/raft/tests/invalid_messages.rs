@@ -1,5 +1,6 @@
 //! Invalid messages from other servers are counted and dropped. They neither cause a panic nor corrupt the state.
 
+use crate::{IdentityInput, Input};
 use bytes::Bytes;
 
 use super::leadership::{matched, reply, unacknowledged_leader};
@@ -177,9 +178,9 @@ fn no_message_makes_any_role_panic() {
 fn candidate_with_replaced_disk_needs_a_newer_log() {
     let with_new_disk_of_3 = || {
         let mut raft = follower();
-        let bound = crate::LocalChange::DiskBound { peer: id(3), directory: DirectoryId(30) };
-        raft.step_local(NOW, bound, &mut Effects::new());
-        step(&mut raft, NOW, Input::Met { peer: id(3), directory: DirectoryId(31) });
+        let bound = Input::Identity(IdentityInput::DiskBound { peer: id(3), directory: DirectoryId(30) });
+        raft.step(NOW, bound, &mut Effects::new());
+        step(&mut raft, NOW, Input::Identity(IdentityInput::Met { peer: id(3), directory: DirectoryId(31) }));
         raft
     };
     let request = |last| Message::RequestVote(RequestVote { term: Term::new(4), last, leadership_transfer: true });

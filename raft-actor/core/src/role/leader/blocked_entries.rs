@@ -7,7 +7,7 @@
 //! - The follower acknowledges entries.
 //! - It answers the question that travels behind the entries. It does that without waiting for its disk.
 //! - It says that its disk is full, or it gets a snapshot.
-//! - The node [reports](crate::LocalChange::EntriesProgress) that bytes arrive, or that it holds the entries back itself.
+//! - The node [reports](crate::LeaderInput::EntriesProgress) that bytes arrive, or that it holds the entries back itself.
 //!
 //! A leader may step down at any time, so no safety depends on this rule.
 

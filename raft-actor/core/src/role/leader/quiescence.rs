@@ -5,7 +5,7 @@
 //! is gone, three things end the quiescence of its followers:
 //!
 //! - The leader's host reports that it is alive, once for all its groups. When it falls silent, its followers stop
-//!   being quiescent ([`Input::HostSilent`](crate::Input::HostSilent)).
+//!   being quiescent ([`PeerInput::HostSilent`](crate::PeerInput::HostSilent)).
 //! - Any activity in the group ends it as well: a request, a message from a member that is not quiescent, or one from a
 //!   server that could be elected.
 //! - The leader sends a heartbeat every [`rest_ms_max`](crate::Settings::rest_ms_max), and followers stay quiescent for

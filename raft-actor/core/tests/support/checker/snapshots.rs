@@ -1,4 +1,4 @@
-//! Checks snapshots and purged logs (§7, Figure 13) from outside.
+//! Checks snapshots and compacted logs (§7, Figure 13) from outside.
 
 use raft_actor_core::{Entry, LogIndex, LogPosition, SendSnapshotOrder, SnapshotMeta, Status};
 
@@ -36,7 +36,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that purged <= snapshot <= applied, and that the snapshot is on the disk and fits the log.
+    /// Checks that compacted <= snapshot <= applied, and that the snapshot is on the disk and fits the log.
     pub(super) fn check_snapshot(&self, member: &Member, before: &Status, after: &Status) -> Verdict {
         let id = after.id;
         let covered = after.snapshot;
@@ -48,7 +48,7 @@ impl Checker {
         ensure!(after.base.index >= before.base.index, "the base of n{id} decreases below {}", before.base);
         ensure!(
             after.base.index <= covered.index,
-            "n{id} purged through {}, but its snapshot covers only {covered}",
+            "n{id} compacted through {}, but its snapshot covers only {covered}",
             after.base
         );
         ensure!(covered.index <= after.applied, "n{id} applied {}, but has a snapshot of {covered}", after.applied);
@@ -65,10 +65,10 @@ impl Checker {
             || self.committed_at(position.index).is_some_and(|committed| committed.position == position)
     }
 
-    /// Checks that only entries that a durable snapshot covers are purged.
-    pub(super) fn check_purge(&self, members: &Members, after: &Status, through: LogIndex) -> Verdict {
+    /// Checks that only entries that a durable snapshot covers are compacted.
+    pub(super) fn check_compaction(&self, members: &Members, after: &Status, through: LogIndex) -> Verdict {
         let covered = members[&after.id].snapshots.covered();
-        ensure!(through <= covered.index, "n{} purges {through}, but its snapshot ends at {covered}", after.id);
+        ensure!(through <= covered.index, "n{} compacts {through}, but its snapshot ends at {covered}", after.id);
         Ok(())
     }
 
@@ -92,7 +92,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a leader sends only a snapshot that it has, and only to a peer that needs purged entries.
+    /// Checks that a leader sends only a snapshot that it has, and only to a peer that needs compacted entries.
     pub(super) fn check_snapshot_order(
         &mut self,
         members: &Members,
@@ -110,7 +110,7 @@ impl Checker {
         let waits =
             before.peers.get(&order.peer).is_some_and(|peer| peer.state == raft_actor_core::PeerState::Snapshot);
         // A second snapshot is allowed if the peer has acknowledged another index since the first one, or if it holds
-        // the first one and the log was purged beyond that.
+        // the first one and the log was compacted beyond that.
         let has_moved = before.peers.get(&order.peer).map(|peer| peer.matched) != matched;
         let last = self.sent_snapshots.insert((id, order.peer), order.position);
         let has_last = last.is_some_and(|last| matched.is_some_and(|matched| matched >= last.index));

@@ -1,6 +1,6 @@
 //! Storing, sending, losing and installing snapshots in a test cluster.
 
-use raft_actor_core::{Input, NodeId, notation};
+use raft_actor_core::{Input, NodeId, PeerInput, SnapshotInput, notation};
 
 use super::Cluster;
 
@@ -33,7 +33,7 @@ impl Cluster {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         if let Some(peer) = member.failed.pop_first() {
             self.trace.push(format!("n{id} does not reach n{peer} with its snapshot"));
-            self.step(id, Input::Unreachable(peer));
+            self.step(id, Input::Peer(PeerInput::Unreachable(peer)));
         }
     }
 
@@ -44,7 +44,7 @@ impl Cluster {
             self.trace.push(format!("n{id} has stored its snapshot through {}", snapshot.meta.position));
             let meta = snapshot.meta.clone();
             snapshots.store(snapshot);
-            self.step(id, Input::SnapshotTaken(meta));
+            self.step(id, Input::Snapshot(SnapshotInput::Taken(meta)));
         }
     }
 
@@ -53,7 +53,7 @@ impl Cluster {
         let snapshots = &mut self.members.get_mut(&id).expect("a member of this cluster").snapshots;
         if snapshots.saving.take().is_some() {
             self.trace.push(format!("n{id} cannot store its snapshot"));
-            self.step(id, Input::SnapshotFailed);
+            self.step(id, Input::Snapshot(SnapshotInput::Failed));
         }
     }
 

@@ -26,8 +26,7 @@ impl EntityAdmin {
     /// A member that cannot apply the log counts for the majority, but one that can has to remain.
     ///
     /// # Errors
-    /// If stopping the host is not safe, or not known to be. [`AdminError::OlderBuild`] if one of its shards is led by a host that
-    /// gives no reports; [ask](raft_actor::RaftAdmin::can_stop) the members of the host itself then.
+    /// If stopping the host is not safe, or not known to be.
     pub async fn can_stop(&self, host: impl Into<NodeId>) -> Result<(), AdminError> {
         let host = host.into();
         let (of_directory, findings) =
@@ -127,9 +126,6 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
             .is_some_and(|own| own.failure.is_some());
         if !is_named || (has_failed && !shard.present.contains(&host)) || have_all_halted(findings, shard) {
             continue;
-        }
-        if let Some(host) = findings.older_leader_of(shard.group) {
-            return Err(AdminError::OlderBuild { host });
         }
         let mut others = &shard.present - &Hosts::from([host]);
         others.retain(|other| findings.report(*other).is_none_or(|report| !report.is_stopping));

@@ -33,8 +33,6 @@ pub(crate) struct Findings {
     pub(crate) answers: BTreeMap<NodeId, Result<HostReport, NoAnswer>>,
     /// The hosts that were asked through another one.
     pub(super) relays: BTreeMap<NodeId, NodeId>,
-    /// The leaders on hosts with an older build, which were asked one by one.
-    pub(super) older_leaders: BTreeMap<GroupId, (NodeId, LeaderReport)>,
 }
 
 impl Findings {
@@ -58,7 +56,6 @@ impl Findings {
             precedences: status.precedences.clone(),
             answers,
             relays: hosts.iter().filter_map(relay_of).collect(),
-            older_leaders: BTreeMap::new(),
         }
     }
 
@@ -79,7 +76,6 @@ impl Findings {
                 findings.answers.extend(further.answers);
             }
             findings.ask_again_after_hand_overs(router).await;
-            findings.ask_older_leaders(router, patience).await;
             findings
         })
     }
@@ -120,24 +116,6 @@ impl Findings {
         }
     }
 
-    async fn ask_older_leaders(&mut self, router: &Router, patience: Duration) {
-        let is_older = |host: &NodeId| matches!(self.answers.get(host), Some(Err(NoAnswer::OlderBuild)));
-        let unreported = (0..).zip(&self.directory.shards).filter(|(_, placement)| {
-            placement.members.iter().chain(placement.planned()).any(is_older)
-                && self.leader_of(placement.group).is_none()
-        });
-        let unreported: Vec<_> =
-            unreported.map(|(shard, placement)| (shard, placement.group, placement.members.clone())).collect();
-        let answers = join_all(unreported.iter().map(|(shard, ..)| router.summary(*shard, patience))).await;
-        for ((_, group, members), answer) in unreported.into_iter().zip(answers) {
-            let Ok((leader, summary)) = answer else { continue };
-            let voter_sets = vec![members.clone()];
-            let summary = Some(summary);
-            let report = LeaderReport { voter_sets, in_step: members, summary, ..LeaderReport::default() };
-            self.older_leaders.insert(group, (leader, report));
-        }
-    }
-
     pub(crate) fn reports(&self) -> impl Iterator<Item = (NodeId, &HostReport)> {
         self.answers.iter().filter_map(|(host, answer)| Some((*host, answer.as_ref().ok()?)))
     }
@@ -157,14 +135,7 @@ impl Findings {
     pub(crate) fn leader_of(&self, group: GroupId) -> Option<(NodeId, &LeaderReport)> {
         let working = self.members_of(group).filter(|(_, member)| member.works());
         let leaders = working.filter_map(|(host, member)| Some((host, member.leader.as_ref()?)));
-        leaders
-            .max_by_key(|(_, leader)| leader.term)
-            .or(self.older_leaders.get(&group).map(|(host, leader)| (*host, leader)))
-    }
-
-    /// Returns the host that leads a group, if that gives no reports.
-    pub(crate) fn older_leader_of(&self, group: GroupId) -> Option<NodeId> {
-        self.older_leaders.get(&group).map(|(host, _)| *host).filter(|host| self.report(*host).is_none())
+        leaders.max_by_key(|(_, leader)| leader.term)
     }
 
     pub(crate) fn room(&self) -> Room {

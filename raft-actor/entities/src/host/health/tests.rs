@@ -63,7 +63,7 @@ fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
         };
         directory.shards.push_back(placement);
     }
-    let (directory_voters, directory_leader, relays, older_leaders) = Default::default();
+    let (directory_voters, directory_leader, relays) = Default::default();
     let answers = answers.into_iter().map(|(host, report)| (host, Ok(report))).collect();
     Findings {
         precedences: BTreeMap::new(),
@@ -73,7 +73,6 @@ fn cluster(zones: &str, shards: &[&[u64]]) -> Findings {
         directory_leader,
         answers,
         relays,
-        older_leaders,
     }
 }
 

@@ -4,8 +4,8 @@ use std::num::NonZeroU8;
 
 use bytes::Bytes;
 use raft_actor_core::{
-    Configuration, DesiredMembership, Effect, Effects, Input, Introduction, IntroductionRules, LocalChange, LogIndex,
-    LogWrite, Message, NodeId, ProposalId, Raft, ReadId, Role, SenderObjection, Term, Time, notation,
+    Configuration, DesiredMembership, Effect, Effects, IdentityInput, Input, Introduction, IntroductionRules, LogIndex,
+    LogWrite, Message, NodeId, ProposalId, Raft, ReadId, ReadKind, Role, SenderObjection, Term, Time, notation,
 };
 
 use super::bounds::{Creation, IdentityBounds};
@@ -150,9 +150,12 @@ impl Process {
     /// Tells a new core what the host knows about its own disk. The only founder of a group writes the first entry now.
     fn report_disk(&mut self, context: &mut EventContext<'_>) -> Result<(), Violation> {
         let replaces = context.bounds.knows_of_replacement && context.bounds.earlier_disks(self.me) > 0;
-        let changes = [replaces.then_some(LocalChange::ReplacesDisk), Some(LocalChange::Joined(self.disk.has_joined))];
+        let changes = [
+            replaces.then_some(Input::Identity(IdentityInput::ReplacesDisk)),
+            Some(Input::Identity(IdentityInput::Joined(self.disk.has_joined))),
+        ];
         for change in changes.into_iter().flatten() {
-            self.run_step(|raft, now, effects| raft.step_local(now, change, effects), context)?;
+            self.step(change, context)?;
         }
         Ok(())
     }
@@ -288,7 +291,7 @@ impl Process {
             }
             Event::Propose => Input::Propose { id: ProposalId(0), commands: vec![Bytes::from_static(b"x")].into() },
             // The id of a read is the lowest index that may answer it.
-            Event::Read => Input::Read { id: ReadId(u64::MAX) },
+            Event::Read => Input::Read { id: ReadId(u64::MAX), kind: ReadKind::AskAll },
             Event::FollowerRead(_) => unreachable!("it is no step of the follower's core"),
             Event::Change(voters) => {
                 let membership = DesiredMembership::of_voters(voters.nodes());
@@ -307,17 +310,18 @@ impl Process {
             // The request finds this member without a recent leader. To refuse it would be like losing it.
             self.now = self.now.after(TIMEOUT);
         }
-        self.step(Input::Met { peer: from, directory }, context)?;
+        self.step(Input::Identity(IdentityInput::Met { peer: from, directory }), context)?;
         if let Some((term, committed)) = packet.read {
             self.tell_arrival(|| format!("a request for a read index in term {term}"), context);
-            let read = LocalChange::FollowerRead { id: ReadId(committed.get()), from, term };
-            return self.run_step(|raft, now, effects| raft.step_local(now, read, effects), context);
+            let read = Input::Read { id: ReadId(committed.get()), kind: ReadKind::ForFollower { from, term } };
+            return self.step(read, context);
         }
         let is_needed =
             |message| self.raft.objection_to_message(from, message) == Some(SenderObjection::NeedsIntroduction);
         if let Some(theirs) = packet.introduction.as_ref().filter(|_| packet.message.as_ref().is_none_or(is_needed)) {
             self.tell_arrival(|| format!("Introduction {}", serde_json::json!(theirs)), context);
-            self.run_step(|raft, now, effects| raft.step_introduction(now, from, theirs.clone(), effects), context)?;
+            let introduction = Box::new(theirs.clone());
+            self.step(Input::Identity(IdentityInput::Introduced { from, introduction }), context)?;
         }
         let Some(message) = packet.message.clone() else { return Ok(()) };
         if let Message::AppendEntriesReply(reply) = &message {
@@ -334,20 +338,12 @@ impl Process {
         self.step(Input::Received { from, message }, context)
     }
 
-    fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
-        self.run_step(|raft, now, effects| raft.step(now, input, effects), context)
-    }
-
     /// Runs one step of the core, and carries out its effects.
-    fn run_step(
-        &mut self,
-        step: impl FnOnce(&mut Raft, Time, &mut Effects),
-        context: &mut EventContext<'_>,
-    ) -> Result<(), Violation> {
+    fn step(&mut self, input: Input, context: &mut EventContext<'_>) -> Result<(), Violation> {
         let before = notation::TracedMemberState::from(&self.raft);
         let mut effects = Effects::new();
         let mut written = None;
-        step(&mut self.raft, self.now, &mut effects);
+        self.raft.step(self.now, input, &mut effects);
         context.story.iter_mut().for_each(|story| story.tell_effects(&before, &self.raft, effects.as_slice()));
         if effects.as_slice().iter().any(|effect| matches!(effect, Effect::RoleChanged { .. })) {
             self.unanswered.clear();

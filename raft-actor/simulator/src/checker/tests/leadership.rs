@@ -61,7 +61,7 @@ impl ModelCluster {
     }
 
     fn fake_vote(&mut self, n: u64) -> Verdict {
-        self.fake_step(n, &Input::Stirred, &[], |after| {
+        self.fake_step(n, &Input::Woken, &[], |after| {
             after.term = Term::new(9);
             after.vote = Some(node(1));
         })

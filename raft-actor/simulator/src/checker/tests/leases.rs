@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::consensus::{Effect, LogIndex, ReadId, Settings, Term};
+use raft_actor::consensus::{Effect, LogIndex, ReadId, ReadKind, Settings, Term};
 
 use super::model_cluster::ModelCluster;
 use super::{assert_violation, node};
@@ -29,7 +29,11 @@ impl ModelCluster {
         let read = ReadId(5);
         let index = LogIndex::new(3);
         self.checker.at(self.now);
-        self.checker.before(node(1), &raft_actor::consensus::Input::ReadByLease { id: read }, self.now);
+        self.checker.before(
+            node(1),
+            &raft_actor::consensus::Input::Read { id: read, kind: ReadKind::ByLease },
+            self.now,
+        );
         self.idle_step(1, &[Effect::ReadReady { id: read, index }])
     }
 

@@ -1,6 +1,6 @@
 //! Damaged logs: what they may lose, what they count for, and when they are repaired.
 
-use raft_actor::consensus::{DamageId, DirectoryId, Input, LogIndex, Message, NodeId, TimeoutNow};
+use raft_actor::consensus::{DamageId, DirectoryId, IdentityInput, Input, LogIndex, Message, NodeId, TimeoutNow};
 use raft_actor::envelope::{Body, Envelope};
 
 use super::model_cluster::{ModelCluster, envelope};
@@ -174,7 +174,7 @@ impl ModelCluster {
     }
 
     fn report_peer_disk(&mut self, n: u64, peer: u64, directory: u64) -> Verdict {
-        self.step(n, Input::Met { peer: node(peer), directory: DirectoryId(directory) })
+        self.step(n, Input::Identity(IdentityInput::Met { peer: node(peer), directory: DirectoryId(directory) }))
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::consensus::{
     AppendEntries, Configuration, DesiredMembership, Effect, Effects, Entries, Entry, GroupId, HardState, Input,
-    LeaseReadSettings, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, ReadId, Role,
-    SendEntriesOrder, Settings, SnapshotMeta, StartState, Term, Time, WriteSeq,
+    LeaseReadSettings, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, ReadId,
+    ReadKind, Role, SendEntriesOrder, Settings, SnapshotMeta, StartState, Term, Time, WriteSeq,
 };
 use raft_actor::envelope::{Body, Envelope};
 
@@ -41,8 +41,8 @@ impl ModelDisk {
                 self.base = *to;
                 self.entries.clear();
             }
-            Some(LogWrite::Purge { through }) => {
-                self.base = self.position_at(*through).expect("only what is there is purged");
+            Some(LogWrite::Compact { through }) => {
+                self.base = self.position_at(*through).expect("only what is there is compacted");
                 self.entries.retain(|entry| entry.position.index > *through);
             }
         }
@@ -454,11 +454,11 @@ impl ModelCluster {
     }
 
     pub(super) fn read(&mut self, n: u64) -> Verdict {
-        self.request(n, |id| Input::Read { id: ReadId(id) })
+        self.request(n, |id| Input::Read { id: ReadId(id), kind: ReadKind::AskAll })
     }
 
     pub(super) fn read_by_lease(&mut self, n: u64) -> Verdict {
-        self.request(n, |id| Input::ReadByLease { id: ReadId(id) })
+        self.request(n, |id| Input::Read { id: ReadId(id), kind: ReadKind::ByLease })
     }
 
     pub(super) fn change_members(&mut self, n: u64, voters: &[u64], learners: &[u64]) -> Verdict {

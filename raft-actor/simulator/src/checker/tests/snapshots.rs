@@ -1,8 +1,8 @@
 //! Snapshots in the small cluster: the checker accepts correct ones and refuses wrong ones.
 
 use raft_actor::consensus::{
-    Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, Role, Round, SendSnapshotOrder,
-    Settings, SnapshotMeta, WriteSeq,
+    Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, PeerInput, Role, Round,
+    SendSnapshotOrder, Settings, SnapshotInput, SnapshotMeta, WriteSeq,
 };
 use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
 use raft_actor::state_machine::SnapshotId;
@@ -38,7 +38,7 @@ impl ModelCluster {
             let meta = self.snapshot_meta(n, self.servers[&node(n)].applied);
             self.disk(n).snapshot = Some(meta.clone());
             self.check_disk(n)?;
-            self.step(n, Input::SnapshotTaken(meta))?;
+            self.step(n, Input::Snapshot(SnapshotInput::Taken(meta)))?;
             self.run_pending_work(n)?;
         }
         if let Some(meta) = self.server(n).to_install.take() {
@@ -49,7 +49,7 @@ impl ModelCluster {
             let server = self.server(n);
             server.apply = position.index;
             server.applied = position.index;
-            self.step(n, Input::SnapshotInstalled(position))?;
+            self.step(n, Input::Snapshot(SnapshotInput::Installed(position)))?;
             self.run_pending_work(n)?;
         }
         Ok(())
@@ -67,13 +67,13 @@ fn with_lagging_follower() -> ModelCluster {
     for number in 0..12 {
         world.write(1, &[&format!("command {number}")]);
     }
-    world.step(1, Input::Unreachable(node(3))).unwrap();
+    world.step(1, Input::Peer(PeerInput::Unreachable(node(3)))).unwrap();
     world.cut.clear();
     world
 }
 
 #[test]
-fn server_behind_purge_catches_up_by_snapshot() {
+fn server_behind_compaction_catches_up_by_snapshot() {
     let mut world = with_lagging_follower();
     assert!(world.disk(1).base().index > world.disk(3).last().index, "the log lacks the entries that it needs");
     for _ in 0..4 {
@@ -106,7 +106,7 @@ fn install_empty_state_after(flags: u8) -> Verdict {
     world.disk(3).snapshot = Some(meta);
     world.check_disk(3)?;
     world.checker.loaded(node(3), LogIndex::ZERO)?;
-    world.step(3, Input::SnapshotInstalled(position))
+    world.step(3, Input::Snapshot(SnapshotInput::Installed(position)))
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn non_durable_snapshot_is_caught() {
     let mut world = ModelCluster::led_by_1();
     world.tick(1);
     let meta = world.snapshot_meta(1, world.raft(1).applied());
-    assert_violation(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
+    assert_violation(world.step(1, Input::Snapshot(SnapshotInput::Taken(meta))), "snapshot_is_durable");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn unverified_snapshot_may_be_sent_only_if_it_is_durable_and_the_receiver_has_co
         if is_allowed {
             verdict.unwrap();
             let meta = world.snapshot_meta(1, position.index);
-            assert_violation(world.step(1, Input::SnapshotTaken(meta)), "snapshot_is_durable");
+            assert_violation(world.step(1, Input::Snapshot(SnapshotInput::Taken(meta))), "snapshot_is_durable");
         } else {
             assert_violation(verdict, "snapshot_is_durable");
         }
@@ -174,8 +174,8 @@ fn sending_corrupt_snapshot_is_caught() {
 fn log_starting_above_snapshot_is_caught() {
     let mut world = with_lagging_follower();
     let through = world.disk(2).last().index;
-    world.disk(2).apply(None, Some(&LogWrite::Purge { through }));
-    assert_violation(world.check_disk(2), "purged_is_covered");
+    world.disk(2).apply(None, Some(&LogWrite::Compact { through }));
+    assert_violation(world.check_disk(2), "compacted_is_covered");
 }
 
 #[test]
@@ -229,12 +229,12 @@ fn dropping_matching_log_for_snapshot_is_caught() {
 }
 
 #[test]
-fn disk_machine_behind_purge_is_caught() {
+fn disk_machine_behind_compaction_is_caught() {
     let mut world = with_lagging_follower();
     let covered = world.disk(2).snapshot().index;
     world.crash(2, 9, 0).unwrap();
     world.checker.record_opened_state(node(2), covered.prev());
-    assert_violation(world.start(2), "purged_is_covered");
+    assert_violation(world.start(2), "compacted_is_covered");
 }
 
 #[test]

@@ -87,12 +87,15 @@ fn invalid_effects_are_caught() {
     let empty =
         Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: Some(LogWrite::Append(Entries::new())) };
     assert_violation(of(empty), "log_matching");
-    let purge = Some(LogWrite::Purge { through: index(9) });
-    assert_violation(of(Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: purge }), "purged_is_covered");
+    let compact = Some(LogWrite::Compact { through: index(9) });
+    assert_violation(
+        of(Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: compact }),
+        "compacted_is_covered",
+    );
     let reset = Some(LogWrite::Reset { to: at(9, 2) });
     let mut world = ModelCluster::with_committed_commands(&["a"]);
     let effect = Effect::Persist { seq: WriteSeq::new(9), hard_state: None, log: reset };
-    assert_violation(world.idle_step(2, &[effect]), "purged_is_covered");
+    assert_violation(world.idle_step(2, &[effect]), "compacted_is_covered");
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn host(node: u64, directory: u64, founders: BTreeSet<NodeId>, origin: DiskOrigi
 }
 
 fn connect(from: &AdmissionGate, to: &AdmissionGate) -> (Result<(), Refusal>, GateActions) {
-    let (verdict, orders) = to.admit(from.hello(), Some(&from.credentials()), None);
+    let (verdict, orders) = to.admit(from.hello(), &from.credentials(), None);
     if verdict.is_ok() {
         from.on_admitted_by(to.hello());
     }

@@ -29,16 +29,11 @@ fn disk_admitted_by_one_group_is_no_voter_of_other() {
     drop(gate);
     let gate = gate_in_two_groups(place.path());
     gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("the first group has added it");
-    assert_eq!(bound_disk(&gate, OTHER), Some(33), "also after a restart");
-}
-
-#[test]
-fn disk_replaced_in_one_group_stays_bound_in_others() {
-    let place = tempfile::tempdir().expect("a directory");
-    let gate = gate_in_two_groups(place.path());
-    gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
-    gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
-    assert_eq!(bound_disk(&gate, OTHER), Some(33));
+    assert_eq!(
+        gate.peer_info(OTHER, 3.into()).expect("it is admitted").bound,
+        None,
+        "only its introduction gives it a vote"
+    );
 }
 
 #[test]
@@ -46,7 +41,7 @@ fn learner_disk_changes_only_if_old_one_is_silent() {
     let gate = new_gate();
     gate.on_members_changed(&with_learner(5, 4));
     gate.verdict(&hello(4, 44), &NOTHING).expect("a member");
-    let refused = gate.admit(&hello(4, 45), Some(&NOTHING), Some(DirectoryId(44))).0;
+    let refused = gate.admit(&hello(4, 45), &NOTHING, Some(DirectoryId(44))).0;
     assert_eq!(refused, Err(Refusal::Wiped { node: 4.into(), known: DirectoryId(44) }));
     gate.verdict(&hello(4, 45), &NOTHING).expect("the old disk is silent");
 }
@@ -70,19 +65,21 @@ fn host_with_many_groups_admits_a_new_disk_unless_the_old_one_answers() {
     gate.state().identity.confirmed = true;
     gate.on_members_changed(&members_with_disks(5, &[1, 2, 3], &[(3, 33)]));
     let refused = |known| Err(Refusal::Wiped { node: 3.into(), known: DirectoryId(known) });
-    assert_eq!(gate.admit(&hello(3, 34), Some(&NOTHING), Some(DirectoryId(33))).0, refused(33));
+    assert_eq!(gate.admit(&hello(3, 34), &NOTHING, Some(DirectoryId(33))).0, refused(33));
     assert_eq!(gate.verdict(&hello(3, 34), &NOTHING), Ok(()));
     gate.on_members_changed(&members_with_disks(9, &[1, 2, 3], &[(3, 34)]));
     assert_eq!(gate.verdict(&hello(3, 33), &credentials_with_disk(5)), refused(34), "the old disk returns");
 }
 
 #[test]
-fn disk_is_bound_only_for_an_earlier_build_that_does_not_join() {
-    let joins = MembershipClaims { joining: [GROUP].into(), ..NOTHING };
-    for (claims, bound) in [(NOTHING, Some(33)), (joins, None), (MembershipClaims { carrier: true, ..NOTHING }, None)] {
-        let gate = new_gate();
+fn disk_is_bound_only_by_the_identity_file() {
+    let bound = [(GROUP, [(NodeId::from(3), DirectoryId(32))].into())].into();
+    for (origin, bound) in
+        [(DiskOrigin::default(), None), (DiskOrigin { bound, ..DiskOrigin::default() }, Some(DirectoryId(32)))]
+    {
+        let gate = AdmissionGate::new(hello(1, 11), founders(3), (identity(), origin), None);
         gate.on_members_changed(&members(1, &[], &[1, 2, 3]));
-        gate.verdict(&hello(3, 33), &claims).expect("a member");
-        assert_eq!(bound_disk(&gate, GROUP), bound);
+        gate.verdict(&hello(3, 33), &NOTHING).expect("a member");
+        assert_eq!(gate.peer_info(GROUP, 3.into()).expect("it is admitted").bound, bound);
     }
 }

@@ -78,14 +78,14 @@ fn waiting_host_refuses_no_disk_of_the_leader_that_it_has_heard() {
 
 /// The disk has no reserve, as after an upgrade on a full disk.
 #[test]
-fn full_disk_admits_a_learner_but_binds_no_first_member() {
+fn full_disk_keeps_no_member_out() {
     let disk = SimDisk::new(0);
     let gate = start(&disk, &[], &[members(1, &[], &[1, 2, 3])]);
     disk.set_quota(Some(0));
     let learners = [NodeId::from(4)].into();
     gate.on_members_changed(&MembersChanged { voters: founders(3), learners, ..members(5, &[], &[1, 2, 3, 4]) });
     assert_eq!(gate.verdict(&hello(4, 44), &NOTHING), Ok(()));
-    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Err(Refusal::Busy), "a restart would forget whose vote counts");
+    assert_eq!(gate.verdict(&hello(3, 33), &NOTHING), Ok(()), "no vote depends on this record");
 }
 
 #[test]

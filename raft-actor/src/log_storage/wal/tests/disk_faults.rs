@@ -121,7 +121,7 @@ fn failed_sync_anywhere_loses_no_acked_write() {
         loop {
             let mut batch = vec![append(1, commands(1, next..=next + 39)), append(2, commands(1, next..=next + 39))];
             if next > 40 {
-                let log = Some(LogWrite::Purge { through: LogIndex::new(next - 20) });
+                let log = Some(LogWrite::Compact { through: LogIndex::new(next - 20) });
                 batch.push(GroupWrite { group: 1.into(), hard_state: None, log });
             }
             if wal.write(&batch).is_err() || wal.sync().is_err() {

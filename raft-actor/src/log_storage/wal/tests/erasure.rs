@@ -26,14 +26,14 @@ fn log_with_removed_entries(disk: &SimDisk) -> (Wal, ExpectedLog) {
             position: LogPosition::new(Term::new(1), through),
             payload: Payload::Command(MARKER.repeat(200).into()),
         };
-        let purge = GroupWrite { group: 1.into(), hard_state: None, log: Some(LogWrite::Purge { through }) };
+        let compact = GroupWrite { group: 1.into(), hard_state: None, log: Some(LogWrite::Compact { through }) };
         write(
             &mut wal,
             &mut model,
-            &[append(1, [entry].into_iter().collect()), append(2, commands(1, index..=index)), purge],
+            &[append(1, [entry].into_iter().collect()), append(2, commands(1, index..=index)), compact],
         );
     }
-    let log = Some(LogWrite::Purge { through: LogIndex::new(20) });
+    let log = Some(LogWrite::Compact { through: LogIndex::new(20) });
     write(&mut wal, &mut model, &[GroupWrite { log, ..vote(2, 3) }]);
     while wal.idle().unwrap() {}
     assert!(wal.spare.is_some() && files_with_marker(disk) >= 3, "the control");

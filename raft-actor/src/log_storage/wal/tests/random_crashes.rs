@@ -89,7 +89,7 @@ fn states_after_crash(model: &ExpectedLog, writes: &[GroupWrite]) -> Vec<Expecte
                 all.push(next);
                 entries
             }
-            Some(log @ (LogWrite::Reset { .. } | LogWrite::Purge { .. })) => {
+            Some(log @ (LogWrite::Reset { .. } | LogWrite::Compact { .. })) => {
                 apply(None, Some(log.clone()));
                 continue;
             }

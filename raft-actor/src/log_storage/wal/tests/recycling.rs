@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn purge(group: u64, through: u64) -> GroupWrite {
-    let log = Some(LogWrite::Purge { through: LogIndex::new(through) });
+fn compact(group: u64, through: u64) -> GroupWrite {
+    let log = Some(LogWrite::Compact { through: LogIndex::new(through) });
     GroupWrite { group: group.into(), hard_state: None, log }
 }
 
@@ -11,7 +11,7 @@ fn disk_bytes(directory: &Path) -> u64 {
     fs::read_dir(directory).unwrap().map(|file| file.unwrap().metadata().unwrap().len()).sum()
 }
 
-/// Creates a log with two groups: a busy one that is purged again and again, and an idle one with two old entries.
+/// Creates a log with two groups: a busy one that is compacted again and again, and an idle one with two old entries.
 fn log_with_busy_and_idle_group(directory: &Path) -> (Wal, ExpectedLog, u64) {
     let mut wal = open(directory);
     let mut model = ExpectedLog::default();
@@ -19,7 +19,7 @@ fn log_with_busy_and_idle_group(directory: &Path) -> (Wal, ExpectedLog, u64) {
     let mut next = 1;
     for _ in 0..200 {
         write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19))]);
-        write(&mut wal, &mut model, &[purge(1, next + 9)]);
+        write(&mut wal, &mut model, &[compact(1, next + 9)]);
         next += 20;
     }
     (wal, model, next)
@@ -39,7 +39,7 @@ fn idle_group_does_not_pin_oldest_segment() {
 }
 
 #[test]
-fn busy_log_reuses_all_purged_segments() {
+fn busy_log_reuses_all_compacted_segments() {
     let directory = temp_dir();
     let mut wal = open(directory.path());
     let mut model = ExpectedLog::default();
@@ -49,7 +49,7 @@ fn busy_log_reuses_all_purged_segments() {
             write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19))]);
             next += 20;
         }
-        write(&mut wal, &mut model, &[purge(1, next - 1)]);
+        write(&mut wal, &mut model, &[compact(1, next - 1)]);
         assert_eq!(wal.older.len(), 3, "no file was removed, and none created, for segment {segment}");
     }
     wal.make_room().unwrap();
@@ -61,7 +61,7 @@ fn recycled_segment_leaks_no_old_records() {
     let directory = temp_dir();
     let (mut wal, mut model, mut next) = log_with_busy_and_idle_group(directory.path());
     for _ in 0..60 {
-        write(&mut wal, &mut model, &[append(1, commands(2, next..=next + 4)), purge(1, next)]);
+        write(&mut wal, &mut model, &[append(1, commands(2, next..=next + 4)), compact(1, next)]);
         next += 5;
         drop(wal);
         wal = open(directory.path());
@@ -77,7 +77,7 @@ fn segment_is_not_recycled_while_it_is_read() {
     let held = Arc::clone(&wal.active.segment);
     let mut next = 6;
     while wal.active.segment.number < 6 {
-        write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19)), purge(1, next)]);
+        write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 19)), compact(1, next)]);
         next += 20;
     }
     assert!(held.path.exists(), "a reader holds it");
@@ -162,7 +162,7 @@ fn relocating_many_entries_takes_linear_time() {
     assert_eq!(index.entries_in(&to, u64::MAX).len() as u64, count);
 }
 
-/// A purge may release many segments. The next write must not wait until all of them are recycled.
+/// A compaction may release many segments. The next write must not wait until all of them are recycled.
 #[test]
 fn many_free_segments_are_recycled_one_by_one() {
     let directory = temp_dir();
@@ -174,7 +174,7 @@ fn many_free_segments_are_recycled_one_by_one() {
         write(&mut wal, &mut model, &[append(1, commands(1, next..=next + 99))]);
         next += 100;
     }
-    write(&mut wal, &mut model, &[purge(1, next - 1)]);
+    write(&mut wal, &mut model, &[compact(1, next - 1)]);
     let directory_syncs = || disk.plan().calls.drain(..).filter(|call| *call == "sync directory").count();
     directory_syncs();
     let number = wal.active.segment.number;

@@ -62,10 +62,13 @@ impl FakeNetwork {
 
 impl Transport for FakeNetwork {
     fn start(self: Box<Self>, own: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
+        let new_host = inbound.credentials();
         for peer in [1, 3] {
             let directory = DirectoryId(peer);
             let address = format!("test:{peer}");
-            inbound.admit(&Hello { node: peer.into(), directory, address, ..own.clone() }).expect("a founder");
+            inbound
+                .admit_with(&Hello { node: peer.into(), directory, address, ..own.clone() }, &new_host)
+                .expect("a founder");
         }
         self.peers().inbound = Some(inbound);
         Ok(Rc::new(*self))
@@ -216,15 +219,12 @@ impl Follower {
         })
     }
 
-    /// Returns what the node has forwarded since the last call, and to which node. A node without a leader also asks the
-    /// others whether it is still a member; that is left out.
+    /// Returns what the node has forwarded since the last call, and to which node.
     async fn take_forwards(&self) -> Vec<(u64, Forward)> {
         self.wait(Duration::from_millis(1)).await;
         let sent = std::mem::take(&mut self.wire.peers().sent);
         let forward = |envelope: Envelope| match envelope.body {
-            Body::Forward(forward) if !forward.requests.iter().eq([&b"member"[..]]) => {
-                Some((envelope.to.get(), forward))
-            }
+            Body::Forward(forward) => Some((envelope.to.get(), forward)),
             _ => None,
         };
         sent.into_iter().filter_map(forward).collect()

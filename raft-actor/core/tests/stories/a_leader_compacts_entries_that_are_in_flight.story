@@ -1,4 +1,4 @@
-# n3 lacks entries that n1 purges, but they are already in flight, so n3 needs no snapshot.
+# n3 lacks entries that n1 compacts, but they are already in flight, so n3 needs no snapshot.
 cluster 3
 settings snapshot_entries=4 log_tail_entries=0 log_tail_bytes_max=0
 quietly elect n1
@@ -12,7 +12,7 @@ settle
     n1 applies 2@1 a, 3@1 b, 4@1 c, 5@1 d, 6@1 e
     n1@1 orders a snapshot
     n1 has stored its snapshot through 6@1
-    n1@1 writes w4 purge through 6
+    n1@1 writes w4 compact through 6
 release
 settle
     n3@1 writes w3 append [2@1..6@1]
@@ -29,14 +29,14 @@ settle
     n2 applies 2@1 a, 3@1 b, 4@1 c, 5@1 d, 6@1 e
     n2@1 orders a snapshot
     n2 has stored its snapshot through 6@1
-    n2@1 writes w5 purge through 6
+    n2@1 writes w5 compact through 6
     n3@1 writes w4 append [7@1]
     n3@1 commits 1 => 6
     n3@1 -> n1 AppendEntriesReply matched=7 r10
     n3 applies 2@1 a, 3@1 b, 4@1 c, 5@1 d, 6@1 e
     n3@1 orders a snapshot
     n3 has stored its snapshot through 6@1
-    n3@1 writes w5 purge through 6
+    n3@1 writes w5 compact through 6
     n1@1 commits 6 => 7
     n1 applies 7@1 f
 show

@@ -1,4 +1,4 @@
-# n3 is disconnected while the log is purged after a snapshot. The entries that it needs are gone, so the leader sends
+# n3 is disconnected while the log is compacted after a snapshot. The entries that it needs are gone, so the leader sends
 # it the snapshot, and then the later entries (§7, Figure 13).
 cluster 3
 settings snapshot_entries=4 log_tail_entries=1
@@ -20,7 +20,7 @@ settle
     n1 applies 3@1 a, 4@1 b, 5@1 c, 6@1 d, 7@1 e
     n1@1 orders a snapshot
     n1 has stored its snapshot through 7@1
-    n1@1 writes w5 purge through 6
+    n1@1 writes w5 compact through 6
 show
     n1@1 leader, commit 7, applied 7, snapshot through 7@1, log behind 6@1 1
     n2@1 follower of n1, commit 2, applied 2, log 1 1 1 1 1 1 1
@@ -35,7 +35,7 @@ settle
     n2 applies 3@1 a, 4@1 b, 5@1 c, 6@1 d, 7@1 e
     n2@1 orders a snapshot
     n2 has stored its snapshot through 7@1
-    n2@1 writes w5 purge through 6
+    n2@1 writes w5 compact through 6
     n3@1 -> n1 AppendEntriesReply matched=1 r36
     n1@1 -> n3 AppendEntries prev=7@1 [] commit=7 r37
     n3@1 -> n1 AppendEntriesReply conflict at=7 hint=1@1 r37
