@@ -321,7 +321,6 @@ macro_rules! replicated_actor {
                 type Query = __Query;
                 type Answer = __Answer;
 
-                // The other hooks remain methods, which the wrappers of released programs call.
                 const HOOKS: $crate::extension::Hooks<Self> = {
                     let mut __hooks = $crate::extension::Hooks::<Self>::DEFAULT;
                     $(__hooks.declaration = $declaration;)?
@@ -333,6 +332,21 @@ macro_rules! replicated_actor {
                             _ => 0,
                         });
                     }
+                    __hooks.is_taken_on_low_disk = |command| match command {
+                        __Command::__Alarm | __Command::__Timers(_)
+                            $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
+                        $(__Command::$variant(command) => __nested::is_taken_on_low_disk::<$field>(command),)*
+                        _ => <Self as $crate::StateMachine>::frees_space(command),
+                    };
+                    __hooks.needs_revision = || {
+                        !<[&str]>::is_empty(&[$(::core::stringify!($timers),)* $(::core::stringify!($outbox),)*])
+                            $(|| __nested::needs_revision::<$field>())*
+                    };
+                    __hooks.pass_on_outboxes = |state, heir| {
+                        false $(| __support::pass_on(
+                            state.$outbox.status().pending, &mut state.$outbox, &mut heir.$outbox
+                        ))*
+                    };
                     __hooks.report_backlog = |state, ctx, __backlog| {
                         $(state.$outbox.report(::core::stringify!($outbox), ctx, __backlog);)*
                         $(__nested::report_backlog::<$field>(&state.$actor, ctx, __backlog);)*
@@ -433,28 +447,9 @@ macro_rules! replicated_actor {
                     }
                 }
 
-                fn is_taken_on_low_disk(command: &__Command) -> bool {
-                    match command {
-                        __Command::__Alarm | __Command::__Timers(_)
-                            $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
-                        $(__Command::$variant(command) =>
-                            <$actor_type as $crate::StateMachine>::is_taken_on_low_disk(command),)*
-                        _ => <Self as $crate::StateMachine>::frees_space(command),
-                    }
-                }
-
-                fn pass_on_outboxes(&mut self, heir: &mut Self) -> bool {
-                    false $(| __support::pass_on(self.$outbox.status().pending, &mut self.$outbox, &mut heir.$outbox))*
-                }
-
                 fn erase_history(&mut self, through: $crate::LogIndex) {
-                    $(self.$feed.forget_through(through);)*
-                    $(<$actor_type as $crate::StateMachine>::erase_history(&mut self.$actor, through);)*
-                }
-
-                fn needs_revision() -> bool {
-                    !<[&str]>::is_empty(&[$(::core::stringify!($timers),)* $(::core::stringify!($outbox),)*])
-                        $(|| <$actor_type as $crate::StateMachine>::needs_revision())*
+                    let ctx = __support::in_last_version();
+                    (const { <Self as $crate::StateMachine>::HOOKS.erase_history })(self, &ctx, through);
                 }
 
                 $($method)*

@@ -25,6 +25,11 @@ pub fn present_of(ctx: &ApplyContext<'_>) -> QueryContext {
     with_date(QueryContext::new(ctx.index(), ctx.time(), ctx.version()), ctx.now_if_given())
 }
 
+/// Returns a context in which everything with `#[since]` has begun.
+pub fn in_last_version() -> QueryContext {
+    QueryContext::default().with_version(u32::MAX)
+}
+
 /// What the handler of a timer has returned. Behind a reference, a call finds [`IsResult`] first, if it is a `Result`.
 pub struct Returned<R>(pub R);
 

@@ -65,6 +65,14 @@ fn own_needed_version<S: StateMachine>(command: &S::Command) -> u32 {
     (const { S::HOOKS.needed_version }).map_or(0, |needed| needed(command))
 }
 
+pub fn is_taken_on_low_disk<F: ActorField>(command: &Command<F::Actor>) -> bool {
+    (const { F::Actor::HOOKS.is_taken_on_low_disk })(command)
+}
+
+pub fn needs_revision<F: ActorField>() -> bool {
+    (const { F::Actor::HOOKS.needs_revision })()
+}
+
 type Alarm<S> = Option<(Duration, Command<S>)>;
 
 /// Returns the alarm of the field's actor if it comes before `earliest`, and otherwise that one.
@@ -81,7 +89,7 @@ pub fn earlier_alarm<F: ActorField>(earliest: Alarm<F::Root>, actor: &F::Actor, 
 /// Returns the command of the root's alarm once all versions have begun. Before, the leader may write too few or too many copies of
 /// another command. That does no harm, because it writes the missing ones next, and one that finds nothing due does nothing.
 pub fn latest_alarm<S: StateMachine>(root: &S) -> Option<S::Command> {
-    root.alarm(&QueryContext::default().with_version(u32::MAX)).map(|(_, command)| command)
+    root.alarm(&crate::messages::support::in_last_version()).map(|(_, command)| command)
 }
 
 pub fn first_date<F: ActorField>(actor: &F::Actor, ctx: &QueryContext) -> Option<SystemTime> {

@@ -13,6 +13,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use raft_actor::extension::Hooks;
 use raft_actor::log_storage::disk::{Disk, DiskFile};
 use raft_actor::{ApplyContext, LogIndex, OnDisk, Records, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
@@ -245,9 +246,11 @@ impl StateMachine for DiskRegister {
     }
 
     /// For the same reason, and so that the stored data of releases has records with a revision.
-    fn needs_revision() -> bool {
-        true
-    }
+    const HOOKS: Hooks<Self> = {
+        let mut hooks = Hooks::<Self>::DEFAULT;
+        hooks.needs_revision = || true;
+        hooks
+    };
 
     fn query(&self, Get(key): Get) -> Option<Value> {
         self.register.values.get(&key).copied()

@@ -202,7 +202,7 @@ fn alarm_is_the_earliest_one_and_counts_only_its_actor() {
     let mut due = Vec::new();
     while let Some((deadline, alarm)) = state.alarm(&QueryContext::for_test(1, Duration::ZERO)) {
         due.push((deadline.as_millis(), state.alarms_due(Duration::from_secs(1))));
-        assert!(Lobby::is_taken_on_low_disk(&alarm));
+        assert!((Lobby::HOOKS.is_taken_on_low_disk)(&alarm));
         state.apply(&mut at(1_000), alarm);
     }
     assert_eq!(due, [(1, 2), (1, 1), (6, 1)]);
@@ -213,9 +213,9 @@ fn alarm_is_the_earliest_one_and_counts_only_its_actor() {
 fn command_is_stored_under_its_field_and_keeps_its_options() {
     let stored = b"\x81\xa8@limiter\x81\xa5reset\x81\xa6client\xa3ada";
     assert_eq!(encode_request(reset("ada")).expect("it can be read back"), stored[..]);
-    assert!(Lobby::is_taken_on_low_disk(&reset("ada")));
+    assert!((Lobby::HOOKS.is_taken_on_low_disk)(&reset("ada")));
     let admit = lobby::ToLimiter(limiter::Admit { client: "ada".into() });
-    assert!(!Lobby::is_taken_on_low_disk(&Lobby::wrap_command(admit)));
+    assert!(!(Lobby::HOOKS.is_taken_on_low_disk)(&Lobby::wrap_command(admit)));
 }
 
 #[test]

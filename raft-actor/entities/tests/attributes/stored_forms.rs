@@ -74,7 +74,7 @@ fn options_reach_the_state_machine() {
     assert_eq!((Notes::default().version(), Notes::checks_snapshots()), (3, false));
     assert_eq!((declared.is_supervised, declared.mistake), (false, None));
     assert_eq!(
-        ["move", "put"].map(|name| decode(name, "text").map(|it| Notes::is_taken_on_low_disk(&it))),
+        ["move", "put"].map(|name| decode(name, "text").map(|it| (Notes::HOOKS.is_taken_on_low_disk)(&it))),
         [Ok(true), Ok(false)]
     );
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use raft_actor_core::LogIndex;
 
 use super::backlog::Backlog;
-use super::machine::{CommandDecoder, StateMachine};
+use super::machine::{CommandDecoder, StateMachine, decode_command};
 use super::query_context::QueryContext;
 use super::schema::Schema;
 
@@ -55,14 +55,14 @@ pub struct Hooks<S: StateMachine> {
 }
 
 impl<S: StateMachine> Hooks<S> {
-    /// The hooks of a state machine that sets none. If it implements a method of [`StateMachine`] with a hook's name, they call that.
+    /// The hooks of a state machine that sets none.
     pub const DEFAULT: Self = Self {
-        alarm_at: S::alarm_at,
-        is_taken_on_low_disk: S::is_taken_on_low_disk,
-        needs_revision: S::needs_revision,
-        pass_on_outboxes: S::pass_on_outboxes,
-        repair_response: S::repair_response,
-        command_decoder: S::command_decoder,
+        alarm_at: |state, ctx, _| state.alarm(ctx),
+        is_taken_on_low_disk: S::frees_space,
+        needs_revision: || false,
+        pass_on_outboxes: |_, _| false,
+        repair_response: |_, _| {},
+        command_decoder: |_| decode_command,
         erase_history: |state, _, through| state.erase_history(through),
         report_backlog: |_, _, _| {},
         declaration: Declaration::default,

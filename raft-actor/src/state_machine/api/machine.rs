@@ -362,35 +362,6 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn durable_through(&self) -> Option<LogIndex> {
         None
     }
-
-    // These released methods are the defaults of the `Hooks` with their names.
-    #[doc(hidden)]
-    fn alarm_at(&self, ctx: &QueryContext, _time: Duration) -> Option<(Duration, Self::Command)> {
-        self.alarm(ctx)
-    }
-
-    #[doc(hidden)]
-    fn is_taken_on_low_disk(command: &Self::Command) -> bool {
-        Self::frees_space(command)
-    }
-
-    #[doc(hidden)]
-    fn needs_revision() -> bool {
-        false
-    }
-
-    #[doc(hidden)]
-    fn pass_on_outboxes(&mut self, _heir: &mut Self) -> bool {
-        false
-    }
-
-    #[doc(hidden)]
-    fn repair_response(_response: &mut Self::Response, _bytes_max: usize) {}
-
-    #[doc(hidden)]
-    fn command_decoder(&self) -> CommandDecoder<Self::Command> {
-        decode_command
-    }
 }
 
 /// Decodes a command, or returns why that is not possible.

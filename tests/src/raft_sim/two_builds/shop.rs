@@ -7,6 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
+use raft_actor::extension::Hooks;
 use raft_actor::state_machine::InitialState;
 use raft_actor::{ApplyContext, QueryContext, Snapshot, StateMachine};
 use serde::Serialize;
@@ -178,6 +179,12 @@ impl StateMachine for AnyBuild {
     type Query = ();
     type Answer = u64;
 
+    const HOOKS: Hooks<Self> = {
+        let mut hooks = Hooks::<Self>::DEFAULT;
+        hooks.needs_revision = old::Shop::HOOKS.needs_revision;
+        hooks
+    };
+
     fn apply(&mut self, ctx: &mut ApplyContext<'_>, command: NewCommand) -> u64 {
         either!(self, shop => drop(shop.apply(ctx, convert(&command))));
         self.query(())
@@ -197,10 +204,6 @@ impl StateMachine for AnyBuild {
 
     fn version(&self) -> u32 {
         either!(self, shop => shop.version())
-    }
-
-    fn needs_revision() -> bool {
-        old::Shop::needs_revision()
     }
 }
 
