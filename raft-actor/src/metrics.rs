@@ -20,7 +20,7 @@ use crate::latency::Latency;
 /// [`of`](Self::of) sees only one group, so it lacks the three metrics that count groups. [`of_groups`](Self::of_groups) has
 /// them.
 ///
-/// To get numbers instead of text, call `RaftHandle::status`, `RaftHandle::log_counts`, `RaftAdmin::latencies` and
+/// To get numbers instead of text, call `RaftHandle::status`, `RaftAdmin::log_counts`, `RaftAdmin::latencies` and
 /// `Tcp::counters`.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {

@@ -66,11 +66,6 @@ impl ObservedAnswer {
         Self { history, gaps: gaps.clone(), ..self }
     }
 
-    /// Returns the answer of a node that tells neither index nor time. Both are zero.
-    pub fn unstamped(answer: Bytes) -> Self {
-        Self::new(answer, LogIndex::ZERO, Duration::ZERO)
-    }
-
     /// Returns the encoded answer.
     pub fn answer(&self) -> &Bytes {
         &self.answer
@@ -202,7 +197,7 @@ mod tests {
         assert!((0..18).all(|length| decode_wait(&wait[..length]).is_none()));
         let read = encode_observation(b"\xc0", None);
         assert_eq!((&read[..], decode_read(&read)), (&b"\xc1\x80\xc0"[..], Some(Bytes::from_static(b"\xc0"))));
-        assert!(decode::<()>(&read).is_err(), "a build without waiting reads refuses it");
+        assert!(decode::<()>(&read).is_err(), "no plain query begins with this prefix");
         let time = Duration::from_millis(8);
         let observed = ObservedAnswer { fingerprint: 9, ..ObservedAnswer::new("a".into(), seen.index, time) };
         let bytes = b"\x84\xa6answer\xc4\x01a\xa5index\x07\xa7time_ms\x08\xabfingerprint\x09";

@@ -64,7 +64,7 @@ impl Cursor {
         let history = observed.history();
         let has_position = self.position > LogIndex::ZERO;
         let is_foreign = has_position && self.history.is_some_and(|own| !own.is_unnamed() && own != history);
-        // A node of a build without waiting reads does not tell its index.
+        // A state at the index 0 has applied nothing, so it cannot judge a position.
         if (is_lost || is_foreign) && observed.index() > LogIndex::ZERO {
             return Err(Compacted { oldest: observed.index().next() });
         }

@@ -58,14 +58,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     /// # Ok(())
     /// # }
     /// ```
-    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>> {
-        #[expect(deprecated, reason = "implementations provide the method under its former name")]
-        self.write(command)
-    }
-
-    /// The former name of [`apply_once`](Self::apply_once). An implementation of this trait still provides this method.
-    #[deprecated(since = "0.1.2", note = "call `apply_once`, because `RaftHandle::write` uses no session")]
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>>;
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, Self::WriteError>>;
 
     /// Answers a query linearizably.
     fn read(&self, query: S::Query) -> BoxFuture<'static, Result<S::Answer, Self::ReadError>>;
@@ -217,7 +210,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///   process was frozen.
     /// - Waiting reads never block a write or the shutdown of the node.
     /// - A `RemoteClient` sends its waiting read to the leader, which holds it for up to ten seconds. The client then sends it
-    ///   again automatically. If the leader runs an older build without waiting reads, the client polls every 100 ms instead.
+    ///   again automatically.
     ///
     /// # How soon a waiter on a follower wakes
     /// A follower sees a change only after it has learned that the change is committed. The leader normally tells it at once, in a

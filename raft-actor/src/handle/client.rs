@@ -57,7 +57,7 @@ impl<S: StateMachine> RaftClient<S> for RaftHandle<S> {
     type WriteError = WriteError;
     type ReadError = ReadError;
 
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         Box::pin(self.write_in(self.shared_session(), command))
     }
 

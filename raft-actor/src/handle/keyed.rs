@@ -153,7 +153,7 @@ impl<S: StateMachine> RaftClient<S> for KeyedHandle<S> {
     type WriteError = WriteError;
     type ReadError = ReadError;
 
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         Self::apply_once(self.clone(), command)
     }
 

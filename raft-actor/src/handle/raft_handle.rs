@@ -21,7 +21,6 @@ use super::{
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::callers::slots::CallerFuture;
 use crate::events::Events;
-use crate::log_storage::LogCounts;
 use crate::state_machine::StateMachine;
 use crate::state_machine::views::Consistency;
 use crate::state_machine::{ReadRequests, WriteRequests};
@@ -388,12 +387,6 @@ impl<S: StateMachine> RaftHandle<S> {
     pub fn wait_for_version(&self, version: u32) -> impl Future<Output = Result<(), StopReason>> + Send + use<S> {
         let mut watch = self.watch();
         async move { watch.wait_for(|status| status.commands_version >= version).await.map(drop) }
-    }
-
-    /// Returns how many entries, writes and syncs the host's log has made durable since the host started, for all
-    /// groups together.
-    pub fn log_counts(&self) -> LogCounts {
-        self.shared.node.log.read()
     }
 
     /// Returns a watch for changes of the status. It begins with the present one.

@@ -85,7 +85,7 @@ impl<F: ActorField, C: RaftClient<F::Root>> RaftClient<F::Actor> for ActorRef<F,
     type WriteError = C::WriteError;
     type ReadError = C::ReadError;
 
-    fn write(&self, command: Command<F::Actor>) -> Reply<Response<F::Actor>, C::WriteError> {
+    fn apply_once(&self, command: Command<F::Actor>) -> Reply<Response<F::Actor>, C::WriteError> {
         let response = self.root.apply_once(F::wrap_command(command));
         Box::pin(async { F::unwrap_response(response.await?).ok_or_else(|| RequestError::malformed(true)) })
     }

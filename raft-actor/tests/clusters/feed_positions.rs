@@ -246,7 +246,7 @@ impl<S: StateMachine, C: RaftClient<S>> RaftClient<S> for Redirected<C> {
     type WriteError = C::WriteError;
     type ReadError = C::ReadError;
 
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, C::WriteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, C::WriteError>> {
         self.0[0].apply_once(command)
     }
 

@@ -46,7 +46,7 @@ async fn full_disk_refuses_writes_but_serves_reads() {
     let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
     let raft = builder.start(Counter::default()).await.expect("it starts");
     assert_eq!(raft.write(5).await.expect("there is space"), 5);
-    assert!(raft.log_counts().disk_free_bytes.is_some_and(|free| free < 8 << 20));
+    assert!(raft.admin().log_counts().disk_free_bytes.is_some_and(|free| free < 8 << 20));
 
     let ballast = place.path().join("ballast");
     fill_disk(&ballast);

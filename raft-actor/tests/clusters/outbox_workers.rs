@@ -388,7 +388,10 @@ impl RaftClient<Jobs> for LosesFirstReport {
     type WriteError = WriteError;
     type ReadError = ReadError;
 
-    fn write(&self, command: <Jobs as StateMachine>::Command) -> Reply<<Jobs as StateMachine>::Response, WriteError> {
+    fn apply_once(
+        &self,
+        command: <Jobs as StateMachine>::Command,
+    ) -> Reply<<Jobs as StateMachine>::Response, WriteError> {
         if self.1.fetch_add(1, Ordering::Relaxed) == 1 {
             return Box::pin(async { Err(WriteError::malformed(false)) });
         }

@@ -111,8 +111,8 @@ impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
     ) -> Result<Row, BenchError> {
         let memory = resource_usage::MemoryUsage::watch();
         let leaders = self.await_leaders().await?;
-        let log = leaders[0].log_counts();
-        let log_of = leaders[0].clone();
+        let log_of = leaders[0].admin();
+        let log = log_of.log_counts();
         let leaders = targets(leaders);
         let before = self.leader_contacts();
         let result = match options.threads() {

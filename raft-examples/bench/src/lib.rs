@@ -330,7 +330,7 @@ async fn measure(options: &RaftBench, clients: usize, through: ClientProtocol) -
         let handed_over = cluster.handle(leader).transfer_leadership(None).await;
         leader = handed_over.map_err(BenchError::SlowLeader)?.leader.get();
     }
-    let log = cluster.handle(leader).log_counts();
+    let log = cluster.handle(leader).admin().log_counts();
     let before = cluster.leader_contacts();
     let result = match cluster.clients_thread() {
         Some(thread) => {
@@ -342,7 +342,7 @@ async fn measure(options: &RaftBench, clients: usize, through: ClientProtocol) -
     let heartbeats =
         HeartbeatGaps::between(&before, &cluster.leader_contacts(), options.timing(SLOW_TIMING).election_timeout_ms);
     let log_before = log;
-    let log = cluster.handle(leader).log_counts();
+    let log = cluster.handle(leader).admin().log_counts();
     let directory = cluster.shutdown().await;
     // Measure the disk before the directory is removed, because removing large files keeps the disk busy.
     let disk = match options.store {

@@ -72,7 +72,7 @@ impl<S: StateMachine> RaftClient<S> for KeyedClient<S> {
     type WriteError = RemoteError;
     type ReadError = RemoteError;
 
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
         Self::apply_once(self.clone(), command)
     }
 

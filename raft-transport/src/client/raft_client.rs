@@ -7,19 +7,19 @@ use futures_util::future::BoxFuture;
 use raft_actor::envelope::ForwardKind;
 use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
-use serde::de::DeserializeOwned;
 
 use super::{RemoteAnswer, RemoteClient, RemoteError};
 
-/// How often a waiting read asks a node whose build cannot hold it.
-const OLD_NODE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a waiting read pauses after a node has refused to hold it, for example because its build lacks the query. The read that
+/// follows may still succeed, so without a pause the two would alternate in a busy loop.
+const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(100);
 
 impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
     type WriteError = RemoteError;
     type ReadError = RemoteError;
 
     /// A client [without a session](RemoteClient::without_session) does not repeat the command.
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, RemoteError>> {
         Box::pin(Self::write(self, command))
     }
 
@@ -47,14 +47,7 @@ impl<S: StateMachine> RaftClient<S> for RemoteClient<S> {
             {
                 return Ok(changed);
             }
-            match client.read_encoded(remote::encode_observation(&query, None)).await {
-                // The node's build only knows plain reads. They are linearizable, so they never go back either.
-                Err(RemoteError::BadRequest {}) => {
-                    let answer = client.read_encoded::<Bytes>(query).undecoded().await?;
-                    Ok(ObservedAnswer::unstamped(answer))
-                }
-                outcome => outcome,
-            }
+            client.read_encoded(remote::encode_observation(&query, None)).await
         })
     }
 
@@ -76,7 +69,7 @@ impl<S: StateMachine> RemoteClient<S> {
                 Ok(None) => {}
                 Err(error @ RemoteError::TooManyWaiters {}) => return Err(error),
                 Err(RemoteError::BadRequest {}) => {
-                    self.sleep(OLD_NODE_POLL_INTERVAL).await;
+                    self.sleep(PAUSE_AFTER_REFUSAL).await;
                     return Ok(None);
                 }
                 Err(_) => return Ok(None),
@@ -84,7 +77,7 @@ impl<S: StateMachine> RemoteClient<S> {
         }
     }
 
-    fn read_encoded<A: DeserializeOwned + Send>(&self, request: Bytes) -> RemoteAnswer<A> {
+    fn read_encoded(&self, request: Bytes) -> RemoteAnswer<ObservedAnswer> {
         self.submit_one(ForwardKind::Read, self.check_size(request))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_actor::RaftClient;
 use raft_actor::envelope::ForwardError;
 use raft_actor::test_counter::Counter;
-use raft_transport::RemoteClient;
+use raft_transport::{RemoteClient, RemoteError};
 use tokio::sync::mpsc;
 
 use super::fake_node::spawn_scripted_node;
@@ -33,20 +33,14 @@ async fn waiter_sees_rising_answers_across_crashes() {
     hosts.shut_down().await;
 }
 
-/// A build without waiting reads refuses everything but the plain query.
 #[tokio::test]
-async fn waiter_polls_node_of_older_build() {
+async fn refused_query_ends_the_wait() {
     let (address, script) = spawn_scripted_node(|_, mut line| {
-        let mut sum = 0;
-        while sum < 3 {
-            let forward = line.next_request();
-            let is_plain = !forward.requests[0].starts_with(&[0xc1]);
-            sum += u64::from(is_plain);
-            line.answer_all(&forward, if is_plain { Ok(sum) } else { Err(ForwardError::BadRequest) });
-        }
+        let forward = line.next_request();
+        line.answer_all(&forward, Err(ForwardError::BadRequest));
         line
     });
     let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
-    assert_eq!(client.wait_for((), |sum| *sum == 3).await.unwrap(), 3);
+    assert!(matches!(client.wait_for((), |_| true).await, Err(RemoteError::BadRequest { .. })));
     script.join().unwrap();
 }

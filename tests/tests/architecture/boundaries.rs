@@ -256,7 +256,7 @@ fn scanner_finds_nested_paths_and_hidden_items() {
 /// The names that 0.1.4 refuses for a handler, and for an entity type. A released program may use any other one.
 const RELEASED_CLIENT_METHODS: &str = "addr admin apply_once ask ask_lease ask_local ask_stamped ask_until call call_as_leader call_stamped \
     change_membership clone connected_to deliver deliver_to deliver_with delivery_host events follow follow_batches follow_from group \
-    if_exists into key log_counts observe observe_feed once read read_lease read_local read_stamped session shutdown sleep snapshot \
+    if_exists into key observe observe_feed once read read_lease read_local read_stamped session shutdown sleep snapshot \
     status stopped subscribe transfer_leadership version wait_for wait_for_version watch with_timeout without_session write \
     write_as_leader write_many write_once write_sequenced";
 const RELEASED_ENTITIES_METHODS: &str =

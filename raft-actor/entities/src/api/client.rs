@@ -278,7 +278,7 @@ impl<E: Entity> RaftClient<E> for EntityRef<E> {
     type WriteError = EntityError;
     type ReadError = EntityError;
 
-    fn write(&self, command: E::Command) -> Pending<E::Response> {
+    fn apply_once(&self, command: E::Command) -> Pending<E::Response> {
         self.submit(command).unwrap_or_else(|error| Box::pin(async { Err(error) }))
     }
 

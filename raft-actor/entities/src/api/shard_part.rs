@@ -67,7 +67,7 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
     type ReadError = EntityError;
 
     /// Only workers write. A step that is doubled or left out only delays a job until its claim ends.
-    fn write(&self, command: S::Command) -> Pending<S::Response> {
+    fn apply_once(&self, command: S::Command) -> Pending<S::Response> {
         let Self { reader, shard, name, .. } = self.clone();
         Box::pin(async move {
             let router = reader.router()?;

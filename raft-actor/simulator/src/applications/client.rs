@@ -142,7 +142,7 @@ impl<S: StateMachine> RaftClient<S> for SimClient<S> {
     type WriteError = WriteError;
     type ReadError = ReadError;
 
-    fn write(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
+    fn apply_once(&self, command: S::Command) -> BoxFuture<'static, Result<S::Response, WriteError>> {
         let response = self.handle.apply_once(CommandWithRequestId::new(UNREQUESTED, command));
         Box::pin(async { Ok(response.await?.value) })
     }
