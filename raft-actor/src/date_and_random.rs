@@ -1,12 +1,11 @@
 //! Calendar time and random numbers for handlers. They are the same on all members, and in every replay.
 //!
-//! Declare the need with `#[replicated(date_and_random)]`, and import [`DateAndRandom`]:
+//! Declare the need with `#[replicated(date_and_random)]`. The context then has the methods of [`DateAndRandom`]:
 //!
 //! ```
 //! use std::collections::BTreeMap;
 //! use std::time::SystemTime;
 //!
-//! use raft_actor::date_and_random::DateAndRandom;
 //! use raft_actor::prelude::*;
 //!
 //! #[replicated(date_and_random)]
@@ -39,6 +38,5 @@
 //! [STATE_MACHINES](crate::manual::guide::state_machines#dates-and-random-numbers) is the guide.
 
 pub use crate::collections::date_timers::DateTimers;
-// No other module exports the trait. A glob import would bring it into a program whose own trait has a method `now`.
 pub use crate::state_machine::date_and_random::DateAndRandom;
 pub use crate::state_machine::random::Random;

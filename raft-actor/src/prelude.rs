@@ -12,8 +12,10 @@ pub use crate::{
     attributes::{handlers, replicated},
     client::{DeliveryOptions, FollowError},
     collections::{
-        AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, Timers,
+        AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, StateMap,
+        Timers,
     },
+    date_and_random::{DateAndRandom, DateTimers},
     group::{DesiredMembership, GroupId, LeaseReadSettings, LeaseReadsChange, LogIndex, NodeId},
     handle::{Ask, BecameFollower, BecameLeader, Call, Metrics},
     host::{GroupError, GroupOptions},

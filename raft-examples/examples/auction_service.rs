@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use actix_web::web::{self, Json, Path};
 use actix_web::{HttpRequest, Result, error::ErrorBadRequest};
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
 

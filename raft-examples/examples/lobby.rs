@@ -11,8 +11,6 @@ use actix_web::error::{ErrorNotFound, ErrorTooManyRequests};
 use actix_web::web::{Json, Path};
 use actix_web::{HttpRequest, Result, get, post};
 use clap::Parser;
-use raft_actor::collections::StateMap;
-use raft_actor::date_and_random::DateAndRandom;
 use raft_actor::nested::ActorRef;
 use raft_actor::prelude::*;
 use raft_actor_server::{BoxError, NodeOptions, Server};

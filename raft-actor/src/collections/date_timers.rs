@@ -21,7 +21,6 @@ use crate::state_machine::{ApplyContext, QueryContext};
 /// ```
 /// use std::time::{Duration, SystemTime};
 ///
-/// use raft_actor::date_and_random::{DateAndRandom, DateTimers};
 /// use raft_actor::prelude::*;
 ///
 /// #[replicated(date_timers)]

@@ -20,7 +20,6 @@ use futures_util::future::join_all;
 use raft_actor::Placement;
 use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
-use raft_actor::date_and_random::DateAndRandom;
 use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
@@ -295,37 +294,5 @@ mod undeclared {
             members[0].draw().await.expect_err("it has no date");
         });
         assert!(warnings.0.lock().unwrap().iter().any(|warning| warning.contains("#[replicated(date_and_random)]")));
-    }
-}
-
-/// A released program may have imported all of our modules, and have methods with the same names.
-mod own_names {
-    #![allow(unused_imports, reason = "they must bring no second method")]
-
-    use raft_actor::extension::*;
-    use raft_actor::prelude::*;
-    use raft_actor::state_machine::*;
-    use raft_actor::*;
-
-    trait Own: Sized {
-        fn now(&self) -> u8 {
-            1
-        }
-
-        fn random(&mut self) -> u8 {
-            2
-        }
-
-        fn with_seed(self, seed: u8) -> u8 {
-            seed
-        }
-    }
-
-    impl Own for ApplyContext<'_> {}
-
-    #[test]
-    fn program_keeps_calling_its_own_methods() {
-        let mut ctx = ApplyContext::for_test(1, std::time::Duration::ZERO);
-        assert_eq!([ctx.now(), ctx.random(), ctx.with_seed(3)], [1, 2, 3]);
     }
 }

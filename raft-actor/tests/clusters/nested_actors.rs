@@ -1,7 +1,6 @@
 //! What a root does on behalf of a nested actor: it gives a route that actor's client, and asks for its random numbers.
 
 use actix_web::{App, HttpRequest, Result, test, web};
-use raft_actor::date_and_random::DateAndRandom;
 use raft_actor::nested::ActorRef;
 use raft_actor::prelude::*;
 

@@ -7,7 +7,6 @@ use std::thread::ThreadId;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{Placement, WriteError};

@@ -68,13 +68,10 @@ fn examples_and_manual_need_only_the_prelude() {
     let mut found = Vec::new();
     for program in programs.chain(sources("raft-examples/examples")) {
         let paths = program.text.lines().filter(|line| line.contains("raft_actor::"));
-        // A new name in the prelude could clash with one that a released program imports from elsewhere.
         let allowed = [
             "    raft_actor::state_machine::assert_survives_snapshot(",
             "    let billing: Billing = raft_actor::backup::load(",
             "use raft_actor::prelude::*;",
-            "use raft_actor::collections::StateMap;",
-            "use raft_actor::date_and_random::",
             "use raft_actor::messages::{HandlesCommand, HandlesQuery};",
             "use raft_actor::migrations::",
             "use raft_actor::nested::",

@@ -1,5 +1,4 @@
 // src/auction.rs
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 

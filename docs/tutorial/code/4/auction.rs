@@ -1,8 +1,6 @@
 // src/auction.rs
 use std::time::{Duration, SystemTime};
 
-use raft_actor::collections::StateMap;
-use raft_actor::date_and_random::{DateAndRandom, DateTimers};
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,4 @@
 // src/wallets.rs
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 
 #[replicated]

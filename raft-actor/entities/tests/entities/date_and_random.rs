@@ -11,7 +11,6 @@ use futures_util::future::try_join_all;
 use futures_util::stream;
 use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
-use raft_actor::date_and_random::DateAndRandom;
 use raft_actor_entities::EntityHost;
 use raft_actor_entities::prelude::*;
 

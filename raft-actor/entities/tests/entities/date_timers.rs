@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream;
 use raft_actor::clock::Clock;
-use raft_actor::date_and_random::{DateAndRandom, DateTimers};
 use raft_actor_entities::EntityHost;
 use raft_actor_entities::prelude::*;
 

@@ -20,7 +20,6 @@
 //!
 //! use actix_web::error::{ErrorBadRequest, ErrorConflict};
 //! use actix_web::{App, HttpRequest, test, web};
-//! use raft_actor::collections::StateMap;
 //! use raft_actor::prelude::*;
 //! use serde::{Deserialize, Serialize};
 //! use sha2::{Digest, Sha256};

@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use actix_web::web::Path;
 use actix_web::{Result, get, post};
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor_server::Server;
 

@@ -8,7 +8,6 @@ use actix_web::error::{ErrorTooManyRequests, ErrorUnauthorized};
 use actix_web::middleware::{Condition, Next, from_fn};
 use actix_web::{Result, web};
 use clap::Parser;
-use raft_actor::collections::StateMap;
 use raft_actor::prelude::*;
 use raft_actor_server::{EmbeddedError, NodeOptions, Server};
 use raft_test_clusters::{Client, Process, ProcessCluster, Program, eventually, service_args};

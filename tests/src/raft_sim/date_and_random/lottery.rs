@@ -3,7 +3,6 @@
 use std::time::{Duration, SystemTime};
 
 use actix::Message;
-use raft_actor::date_and_random::{DateAndRandom, DateTimers};
 use raft_actor::prelude::*;
 use serde::{Deserialize, Serialize};
 

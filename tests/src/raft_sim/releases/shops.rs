@@ -9,7 +9,6 @@ use futures_util::future::{LocalBoxFuture, ready};
 use futures_util::stream::BoxStream;
 use raft_actor::client::FollowError;
 use raft_actor::collections::{FeedEvent, StateMap};
-use raft_actor::date_and_random::DateAndRandom;
 use raft_actor::nested::Tell;
 use raft_actor::prelude::*;
 use raft_actor::{HostBuilder, RaftAdmin, RaftHost, ReadError, StartError, WriteError};
