@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use raft_actor::RaftClient;
 use raft_actor::envelope::ForwardError;
+use raft_actor::remote::{ObservedAnswer, encode_answer};
 use raft_actor::test_counter::Counter;
-use raft_transport::{RemoteClient, RemoteError};
+use raft_actor::{LogIndex, RaftClient};
+use raft_transport::RemoteClient;
+use raft_transport::client::RemoteError;
 use tokio::sync::mpsc;
 
 use super::fake_node::spawn_scripted_node;
@@ -36,11 +38,31 @@ async fn waiter_sees_rising_answers_across_crashes() {
 #[tokio::test]
 async fn refused_query_ends_the_wait() {
     let (address, script) = spawn_scripted_node(|_, mut line| {
-        let forward = line.next_request();
-        line.answer_all(&forward, Err(ForwardError::BadRequest));
+        line.answer_next(Err(ForwardError::BadRequest));
         line
     });
     let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
     assert!(matches!(client.wait_for((), |_| true).await, Err(RemoteError::BadRequest { .. })));
+    script.join().unwrap();
+}
+
+#[tokio::test]
+async fn waiter_pauses_if_the_node_refuses_only_to_hold_its_query() {
+    let (address, script) = spawn_scripted_node(|_, mut line| {
+        for mut sum in 1..=3_u64 {
+            if sum > 1 {
+                line.answer_next(Err(ForwardError::BadRequest));
+            }
+            let mut observed =
+                ObservedAnswer::new(encode_answer(&mut sum).unwrap(), LogIndex::new(sum), Duration::ZERO);
+            let read = line.next_request();
+            line.answer_with(&read, vec![Ok(encode_answer(&mut observed).unwrap())]);
+        }
+        line
+    });
+    let client = RemoteClient::<Counter>::connect("sum", [address]).await.unwrap();
+    let start = tokio::time::Instant::now();
+    assert_eq!(client.wait_for((), |sum| *sum == 3).await.unwrap(), 3);
+    assert!(start.elapsed() >= Duration::from_millis(200));
     script.join().unwrap();
 }
