@@ -155,6 +155,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// outbox. It also says what to keep as it is while a log contains alarms of version 0.1.1, which name no field.
 #[macro_export]
 macro_rules! replicated_actor {
+    // Each local name begins with two underscores, because hygiene does not separate a variable from a user's unit struct or constant.
     (@fire $state:ident.$field:ident, $ctx:ident) => {
         if let ::core::option::Option::Some(__message) = $state.$field.pop_due($ctx)
             .filter(|__due| $crate::messages::support::begin_timer($ctx, ::core::stringify!($field), __due))
@@ -261,57 +262,61 @@ macro_rules! replicated_actor {
             $($($impls)*)*
 
             /// Returns the fields with timers that fire in this version of commands, in the order of the list.
-            fn __listed_timers(version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
-                let listed: &[(&str, __TimerField, &[u32])] = const {
+            fn __listed_timers(__version: u32) -> impl ::core::iter::Iterator<Item = (&'static str, __TimerField)> {
+                let __listed: &[(&str, __TimerField, &[u32])] = const {
                     &[
                         $((::core::stringify!($timers), __TimerField::$timers, &[$($since)?]),)*
                         $((::core::stringify!($dates), __TimerField::$dates, &[$($dates_since)?]),)*
                     ]
                 };
-                let fires = move |(.., since): &&(_, _, &[u32])| __support::has_begun(version, since);
-                listed.iter().filter(fires).map(|(name, field, _)| (*name, *field))
+                let __fires = move |(.., __since): &&(_, _, &[u32])| __support::has_begun(__version, __since);
+                __listed.iter().filter(__fires).map(|(__name, __field, _)| (*__name, *__field))
             }
 
             fn __next_deadline(
-                state: &$state, field: __TimerField, ctx: &$crate::QueryContext
+                __state: &$state, __field: __TimerField, __ctx: &$crate::QueryContext
             ) -> Option<::core::time::Duration> {
-                $(let state: &$checked = state;)?
-                match field {
-                    $(__TimerField::$timers => state.$timers.next_deadline(),)*
-                    $(__TimerField::$dates => state.$dates.due_since(ctx),)*
+                $(let __state: &$checked = __state;)?
+                match __field {
+                    $(__TimerField::$timers => __state.$timers.next_deadline(),)*
+                    $(__TimerField::$dates => __state.$dates.due_since(__ctx),)*
                 }
             }
 
             /// Applies an alarm: ends the delays of outboxes, ages feeds, and fires the earliest due timer of these fields.
-            fn __ring(state: &mut $state, fields: &[__TimerField], ctx: &mut $crate::ApplyContext<'_>) -> __Response {
+            fn __ring(
+                __state: &mut $state, __fields: &[__TimerField], __ctx: &mut $crate::ApplyContext<'_>
+            ) -> __Response {
                 // If the attributes have reported a mistake, this type is unknown, and causes no further error.
-                $(let state: &mut $checked = state;)?
-                $(state.$outbox.release_due(ctx);)*
-                $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
-                    state.$feed.forget_due(ctx);
+                $(let __state: &mut $checked = __state;)?
+                $(__state.$outbox.release_due(__ctx);)*
+                $(if __support::has_begun(__ctx.version(), &[$($feed_since)?]) {
+                    __state.$feed.forget_due(__ctx);
                 })*
-                let __present = __support::present_of(ctx);
-                let __date = |field| match field {
+                let __present = __support::present_of(__ctx);
+                let __date = |__field| match __field {
                     $(__TimerField::$timers => None,)*
-                    $(__TimerField::$dates => state.$dates.first_date(),)*
+                    $(__TimerField::$dates => __state.$dates.first_date(),)*
                 };
-                let __first = __support::earliest_field(fields, |field| __next_deadline(state, field, &__present), __date);
+                let __deadline = |__field| __next_deadline(__state, __field, &__present);
+                let __first = __support::earliest_field(__fields, __deadline, __date);
                 let __fired_date = __first.and_then(__date);
-                $($crate::attributes::support::set_firing(&mut state.$dates, __fired_date, &__present);)*
+                $($crate::attributes::support::set_firing(&mut __state.$dates, __fired_date, &__present);)*
                 match __first {
                     $(Some(__TimerField::$timers) => {
                         __support::identify_timer(
-                            ctx, &|| state.$timers.next_deadline().map(|__at| (__at, state.$timers.count_due(__at)))
+                            __ctx,
+                            &|| __state.$timers.next_deadline().map(|__at| (__at, __state.$timers.count_due(__at)))
                         );
-                        $crate::replicated_actor!(@fire state.$timers, ctx);
+                        $crate::replicated_actor!(@fire __state.$timers, __ctx);
                     })*
                     $(Some(__TimerField::$dates) => {
-                        $crate::attributes::support::identify_date_timer(ctx, &state.$dates);
-                        $crate::replicated_actor!(@fire state.$dates, ctx);
+                        $crate::attributes::support::identify_date_timer(__ctx, &__state.$dates);
+                        $crate::replicated_actor!(@fire __state.$dates, __ctx);
                     })*
                     _ => {}
                 }
-                $($crate::attributes::support::set_firing(&mut state.$dates, None, &__present);)*
+                $($crate::attributes::support::set_firing(&mut __state.$dates, None, &__present);)*
                 __Response::__Alarm
             }
 
@@ -326,130 +331,135 @@ macro_rules! replicated_actor {
                     $(__hooks.declaration = $declaration;)?
                     $(__hooks.schema = $schema;)?
                     if __HAS_ACTORS || !<[u32]>::is_empty(&[$($version),*]) {
-                        __hooks.needed_version = Some(|command| match command {
+                        __hooks.needed_version = Some(|__command| match __command {
                             $(__Command::$versioned(_) => $version,)*
-                            $(__Command::$variant(command) => __nested::needed_version::<$field>(command),)*
+                            $(__Command::$variant(__command) => __nested::needed_version::<$field>(__command),)*
                             _ => 0,
                         });
                     }
-                    __hooks.is_taken_on_low_disk = |command| match command {
+                    __hooks.is_taken_on_low_disk = |__command| match __command {
                         __Command::__Alarm | __Command::__Timers(_)
                             $(| __Command::$outbox(_))* $(| __Command::$freeing(_))* => true,
-                        $(__Command::$variant(command) => __nested::is_taken_on_low_disk::<$field>(command),)*
-                        _ => <Self as $crate::StateMachine>::frees_space(command),
+                        $(__Command::$variant(__command) => __nested::is_taken_on_low_disk::<$field>(__command),)*
+                        _ => <Self as $crate::StateMachine>::frees_space(__command),
                     };
                     __hooks.needs_revision = || {
                         !<[&str]>::is_empty(&[$(::core::stringify!($timers),)* $(::core::stringify!($outbox),)*])
                             $(|| __nested::needs_revision::<$field>())*
                     };
-                    __hooks.pass_on_outboxes = |state, heir| {
+                    __hooks.pass_on_outboxes = |__state, __heir| {
                         false $(| __support::pass_on(
-                            state.$outbox.status().pending, &mut state.$outbox, &mut heir.$outbox
+                            __state.$outbox.status().pending, &mut __state.$outbox, &mut __heir.$outbox
                         ))*
                     };
-                    __hooks.report_backlog = |state, ctx, __backlog| {
-                        $(state.$outbox.report(::core::stringify!($outbox), ctx, __backlog);)*
-                        $(__nested::report_backlog::<$field>(&state.$actor, ctx, __backlog);)*
+                    __hooks.report_backlog = |__state, __ctx, __backlog| {
+                        $(__state.$outbox.report(::core::stringify!($outbox), __ctx, __backlog);)*
+                        $(__nested::report_backlog::<$field>(&__state.$actor, __ctx, __backlog);)*
                     };
-                    __hooks.erase_history = |state, ctx, through| {
-                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
-                            state.$feed.forget_through(through);
+                    __hooks.erase_history = |__state, __ctx, __through| {
+                        $(if __support::has_begun(__ctx.version(), &[$($feed_since)?]) {
+                            __state.$feed.forget_through(__through);
                         })*
-                        $(__nested::erase_history::<$field>(&mut state.$actor, ctx, through);)*
+                        $(__nested::erase_history::<$field>(&mut __state.$actor, __ctx, __through);)*
                     };
-                    __hooks.first_date = |state, ctx| {
+                    __hooks.first_date = |__state, __ctx| {
                         __support::earliest_date([
-                            $(if __support::has_begun(ctx.version(), &[$($dates_since)?]) {
-                                state.$dates.first_date()
+                            $(if __support::has_begun(__ctx.version(), &[$($dates_since)?]) {
+                                __state.$dates.first_date()
                             } else {
                                 None
                             },)*
-                            $(__nested::first_date::<$field>(&state.$actor, ctx),)*
+                            $(__nested::first_date::<$field>(&__state.$actor, __ctx),)*
                         ])
                     };
-                    __hooks.dates_due = |state, ctx| {
-                        0 $(+ state.$dates.count_due(ctx))* $(+ __nested::dates_due::<$field>(&state.$actor, ctx))*
+                    __hooks.dates_due = |__state, __ctx| {
+                        0 $(+ __state.$dates.count_due(__ctx))*
+                            $(+ __nested::dates_due::<$field>(&__state.$actor, __ctx))*
                     };
-                    __hooks.nested_actors = Some(|state| ::std::vec![$(__nested::outline::<$field>(&state.$actor)),*]);
+                    __hooks.nested_actors =
+                        Some(|__state| ::std::vec![$(__nested::outline::<$field>(&__state.$actor)),*]);
                     __hooks
                 };
 
-                fn apply(&mut self, ctx: &mut $crate::ApplyContext<'_>, command: __Command) -> Self::Response {
-                    $(if let __Command::$outbox(_) = &command {
-                        __support::record_worker_step(ctx);
+                fn apply(&mut self, __ctx: &mut $crate::ApplyContext<'_>, __command: __Command) -> Self::Response {
+                    $(if let __Command::$outbox(_) = &__command {
+                        __support::record_worker_step(__ctx);
                     })*
-                    let response = match command {
-                        $(__Command::$command(message) => {
-                            __Response::$command($crate::messages::Update::<$command_type>::update(self, message, ctx))
+                    let __response = match __command {
+                        $(__Command::$command(__message) => {
+                            __Response::$command(
+                                $crate::messages::Update::<$command_type>::update(self, __message, __ctx)
+                            )
                         })*
                         __Command::__Alarm => {
-                            let fields = __support::unnamed_fields(__listed_timers(ctx.version()), ctx);
-                            __ring(self, &fields, ctx)
+                            let __fields = __support::unnamed_fields(__listed_timers(__ctx.version()), __ctx);
+                            __ring(self, &__fields, __ctx)
                         }
-                        __Command::__Timers(fields) => __ring(self, &fields, ctx),
-                        $(__Command::$variant(command) => {
-                            __Response::$variant(__nested::apply::<$field>(&mut self.$actor, ctx, command))
+                        __Command::__Timers(__fields) => __ring(self, &__fields, __ctx),
+                        $(__Command::$variant(__command) => {
+                            __Response::$variant(__nested::apply::<$field>(&mut self.$actor, __ctx, __command))
                         })*
                     };
-                    if __nested::has_told(ctx) {
-                        __nested::apply_told(self, ctx, &[$(__nested::receiver::<$field>()),*]);
+                    if __nested::has_told(__ctx) {
+                        __nested::apply_told(self, __ctx, &[$(__nested::receiver::<$field>()),*]);
                     }
-                    ctx.stamp(response)
+                    __ctx.stamp(__response)
                 }
 
-                fn query(&self, query: __Query) -> __Answer {
+                fn query(&self, __query: __Query) -> __Answer {
                     $crate::StateMachine::query_at(
-                        self, &<$crate::QueryContext as ::core::default::Default>::default(), query
+                        self, &<$crate::QueryContext as ::core::default::Default>::default(), __query
                     )
                 }
 
-                fn query_at(&self, ctx: &$crate::QueryContext, query: __Query) -> __Answer {
-                    match query {
-                        $(__Query::$query(query) => {
-                            __Answer::$query($crate::messages::Answer::<$query_type>::answer(self, query, ctx))
+                fn query_at(&self, __ctx: &$crate::QueryContext, __query: __Query) -> __Answer {
+                    match __query {
+                        $(__Query::$query(__query) => {
+                            __Answer::$query($crate::messages::Answer::<$query_type>::answer(self, __query, __ctx))
                         })*
-                        $(__Query::$variant(query) => {
+                        $(__Query::$variant(__query) => {
                             __Answer::$variant(
-                                <$actor_type as $crate::StateMachine>::query_at(&self.$actor, ctx, query)
+                                <$actor_type as $crate::StateMachine>::query_at(&self.$actor, __ctx, __query)
                             )
                         })*
                     }
                 }
 
-                fn alarm(&self, ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
-                    let timers =
-                        __listed_timers(ctx.version()).filter_map(|(_, field)| __next_deadline(self, field, ctx)).min();
-                    let deadline = __support::earliest([
-                        timers,
+                fn alarm(&self, __ctx: &$crate::QueryContext) -> Option<(::core::time::Duration, __Command)> {
+                    let __timers = __listed_timers(__ctx.version())
+                        .filter_map(|(_, __field)| __next_deadline(self, __field, __ctx))
+                        .min();
+                    let __deadline = __support::earliest([
+                        __timers,
                         $(self.$outbox.next_deadline(),)*
-                        $(if __support::has_begun(ctx.version(), &[$($feed_since)?]) {
+                        $(if __support::has_begun(__ctx.version(), &[$($feed_since)?]) {
                             self.$feed.next_deadline()
                         } else {
                             None
                         },)*
                     ]);
-                    let alarm = deadline.map(|deadline| {
-                        let has_timers = |field| __next_deadline(self, field, ctx).is_some();
-                        let fields = __support::fields_to_name(__listed_timers(ctx.version()), has_timers, ctx);
-                        (deadline, fields.map_or(__Command::__Alarm, __Command::__Timers))
+                    let __alarm = __deadline.map(|__deadline| {
+                        let __has_timers = |__field| __next_deadline(self, __field, __ctx).is_some();
+                        let __fields = __support::fields_to_name(__listed_timers(__ctx.version()), __has_timers, __ctx);
+                        (__deadline, __fields.map_or(__Command::__Alarm, __Command::__Timers))
                     });
-                    $(let alarm = __nested::earlier_alarm::<$field>(alarm, &self.$actor, ctx);)*
-                    alarm
+                    $(let __alarm = __nested::earlier_alarm::<$field>(__alarm, &self.$actor, __ctx);)*
+                    __alarm
                 }
 
-                fn alarms_due(&self, time: ::core::time::Duration) -> usize {
-                    let state $(: &$checked)? = self;
+                fn alarms_due(&self, __time: ::core::time::Duration) -> usize {
+                    let __state $(: &$checked)? = self;
                     // An alarm fires the timers of one actor.
                     match if __HAS_ACTORS { __nested::latest_alarm(self) } else { None } {
                         $(Some(__Command::$variant(_)) =>
-                            <$actor_type as $crate::StateMachine>::alarms_due(&self.$actor, time),)*
-                        _ => 0 $(+ state.$timers.count_due(time))*,
+                            <$actor_type as $crate::StateMachine>::alarms_due(&self.$actor, __time),)*
+                        _ => 0 $(+ __state.$timers.count_due(__time))*,
                     }
                 }
 
-                fn erase_history(&mut self, through: $crate::LogIndex) {
-                    let ctx = __support::in_last_version();
-                    (const { <Self as $crate::StateMachine>::HOOKS.erase_history })(self, &ctx, through);
+                fn erase_history(&mut self, __through: $crate::LogIndex) {
+                    let __ctx = __support::in_last_version();
+                    (const { <Self as $crate::StateMachine>::HOOKS.erase_history })(self, &__ctx, __through);
                 }
 
                 $($method)*
@@ -457,8 +467,8 @@ macro_rules! replicated_actor {
 
             // With only one impl, the compiler would infer the type of every message, and not say that one is missing.
             impl $crate::messages::HandlesCommand<__support::NoMessage> for $state {
-                fn wrap_command(message: __support::NoMessage) -> __Command {
-                    match message {}
+                fn wrap_command(__message: __support::NoMessage) -> __Command {
+                    match __message {}
                 }
 
                 fn unwrap_response(_: Self::Response) -> Option<()> {
@@ -467,8 +477,8 @@ macro_rules! replicated_actor {
             }
 
             impl $crate::messages::HandlesQuery<__support::NoMessage> for $state {
-                fn wrap_query(query: __support::NoMessage) -> __Query {
-                    match query {}
+                fn wrap_query(__query: __support::NoMessage) -> __Query {
+                    match __query {}
                 }
 
                 fn unwrap_answer(_: __Answer) -> Option<()> {
@@ -477,31 +487,33 @@ macro_rules! replicated_actor {
             }
 
             $(impl $crate::messages::HandlesCommand<$command_type> for $state {
-                fn wrap_command(message: $command_type) -> __Command {
-                    __Command::$command(message)
+                fn wrap_command(__message: $command_type) -> __Command {
+                    __Command::$command(__message)
                 }
 
                 #[inline]
-                fn unwrap_command(command: __Command) -> Option<$command_type> {
-                    if let __Command::$command(message) = command { Some(message) } else { None }
+                fn unwrap_command(__command: __Command) -> Option<$command_type> {
+                    if let __Command::$command(__message) = __command { Some(__message) } else { None }
                 }
 
-                fn unwrap_response(response: Self::Response) -> Option<<$command_type as __support::Message>::Result> {
-                    match response.value {
-                        __Response::$command(result) => Some(result),
+                fn unwrap_response(
+                    __response: Self::Response
+                ) -> Option<<$command_type as __support::Message>::Result> {
+                    match __response.value {
+                        __Response::$command(__result) => Some(__result),
                         _ => None,
                     }
                 }
             })*
 
             $(impl $crate::messages::HandlesQuery<$query_type> for $state {
-                fn wrap_query(query: $query_type) -> __Query {
-                    __Query::$query(query)
+                fn wrap_query(__query: $query_type) -> __Query {
+                    __Query::$query(__query)
                 }
 
-                fn unwrap_answer(answer: __Answer) -> Option<<$query_type as __support::Message>::Result> {
-                    match answer {
-                        __Answer::$query(result) => Some(result),
+                fn unwrap_answer(__answer: __Answer) -> Option<<$query_type as __support::Message>::Result> {
+                    match __answer {
+                        __Answer::$query(__result) => Some(__result),
                         _ => None,
                     }
                 }
@@ -510,20 +522,20 @@ macro_rules! replicated_actor {
             $(impl $crate::messages::Update<$crate::collections::OutboxStep<$item>> for $state {
                 fn update(
                     &mut self,
-                    step: $crate::collections::OutboxStep<$item>,
-                    ctx: &mut $crate::ApplyContext<'_>,
+                    __step: $crate::collections::OutboxStep<$item>,
+                    __ctx: &mut $crate::ApplyContext<'_>,
                 ) -> Option<$crate::collections::Delivery<$item>> {
-                    self.$outbox.step(step, ctx)
+                    self.$outbox.step(__step, __ctx)
                 }
             }
 
             impl $crate::messages::Answer<$crate::collections::AskOutbox<$item>> for $state {
                 fn answer(
                     &self,
-                    query: $crate::collections::AskOutbox<$item>,
+                    __query: $crate::collections::AskOutbox<$item>,
                     _: &$crate::QueryContext,
                 ) -> $crate::collections::OutboxStatus {
-                    self.$outbox.answer(query)
+                    self.$outbox.answer(__query)
                 }
             })*
         };

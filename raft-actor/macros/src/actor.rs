@@ -29,10 +29,12 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     separate_actor_names(&mut state.actors, &messages, &mut mistakes);
     let mut checks = Checks::new(name, Some(quote!(#name::__FIELDS_CHECKED)));
     let (types, impls): (Vec<_>, TokenStream) = messages.iter().map(|message| message.implement(&mut checks)).unzip();
+    // The check of a timer looks at all impls of `Update`, and each outbox has one. If that named this check, they would form a cycle.
+    let outboxes = list_outboxes(&state, &checks);
     for timers in state.collections.iter().filter(|collection| collection.has_timers()) {
         checks.require(&timers.item, quote!(__support::IsTimerOf<#name>));
     }
-    let lists = lists(&state, &handlers, &types, &checks);
+    let lists = lists(&state, &handlers, &types, &outboxes, &checks);
     let declaration = declaration(&state, &checks);
     let declared = describe_for_roots(&state, !of_state_machine.is_empty());
     let versions =
@@ -137,8 +139,18 @@ fn separate_stored_names(state: &State, handlers: &mut [Handler]) -> Mistakes {
     mistakes
 }
 
+/// Returns the list `outboxes` of `replicated_actor!`.
+fn list_outboxes(state: &State, checks: &Checks) -> TokenStream {
+    let outboxes = state.collections.iter().filter(|collection| collection.kind == "Outbox");
+    let listed = outboxes.map(|Collection { field, item, .. }| {
+        let item = checks.checked(item);
+        quote!(#field: #item)
+    });
+    quote!(outboxes { #(#listed),* })
+}
+
 /// Returns the lists of `replicated_actor!`.
-fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -> TokenStream {
+fn lists(state: &State, handlers: &[Handler], types: &[Type], outboxes: &TokenStream, checks: &Checks) -> TokenStream {
     let [commands, queries] = [true, false].map(|is_command| {
         let listed = handlers.iter().zip(types).filter(move |(handler, _)| handler.is_command == is_command);
         listed.map(|(Handler { stored_name, .. }, ty)| quote!(#stored_name: #ty))
@@ -149,10 +161,6 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
             let since = since.iter();
             quote!(#(#[since(#since)])* #field)
         })
-    });
-    let outboxes = of_kind("Outbox").map(|Collection { field, item, .. }| {
-        let item = checks.checked(item);
-        quote!(#field: #item)
     });
     let freeing = handlers.iter().filter(|handler| handler.frees_space).map(|handler| &handler.stored_name);
     let versioned = handlers
@@ -168,7 +176,7 @@ fn lists(state: &State, handlers: &[Handler], types: &[Type], checks: &Checks) -
         queries { #(#queries),* }
         timers { #(#timers),* }
         date_timers { #(#date_timers),* }
-        outboxes { #(#outboxes),* }
+        #outboxes
         feeds { #(#feeds),* }
         frees_space { #(#freeing),* }
         #schema
@@ -216,13 +224,15 @@ fn client_methods(
         let Handler { method, docs, is_command, parameters, result, .. } = message.handler;
         let (send, error) =
             if *is_command { (quote!(call), quote!(WriteError)) } else { (quote!(ask), quote!(ReadError)) };
-        let names = parameters.iter().map(|it| &it.name);
-        let types = parameters.iter().map(|it| &it.ty);
-        let signature = quote! {
-            fn #method(&self, #(#names: #types),*) -> raft_actor::attributes::Reply<#result, <Self as #client>::#error>
-        };
+        let reply = quote!(raft_actor::attributes::Reply<#result, <Self as #client>::#error>);
+        // A declaration binds nothing, so its parameters can have their names for the documentation.
+        let names = parameters.iter().map(|it| it.name.clone()).collect();
+        let [documented, signature] = [names, message.variables()].map(|names: Vec<_>| {
+            let types = parameters.iter().map(|it| &it.ty);
+            quote!(fn #method(&self, #(#names: #types),*) -> #reply)
+        });
         let literal = message.literal();
-        (quote!(#(#docs)* #signature;), quote!(#signature { <Self as #client>::#send::<#ty>(self, #literal) }))
+        (quote!(#(#docs)* #documented;), quote!(#signature { <Self as #client>::#send::<#ty>(self, #literal) }))
     };
     let of_actors = actors.iter().filter(|actor| actor.has_method).map(|actor| actor.client_method(module));
     let (declared, implemented): (TokenStream, TokenStream) =

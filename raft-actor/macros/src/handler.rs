@@ -15,9 +15,6 @@ use crate::syntax::{
 };
 
 /// The methods that clients have anyway. With a handler `shutdown`, `raft.shutdown()` would still stop the node.
-///
-/// This list never grows, because a released program may have a handler with any other name. A new call belongs to `RaftAdmin`, to
-/// options, or to a trait that programs import by its name, which no prelude has.
 const CLIENT_METHODS: &str = "addr admin apply_once ask ask_lease ask_local ask_stamped ask_until call call_as_leader call_stamped \
     change_membership clone connected_to deliver deliver_to deliver_with delivery_host events follow follow_batches follow_from group \
     if_exists into key observe observe_feed once read read_lease read_local read_stamped session shutdown sleep snapshot \

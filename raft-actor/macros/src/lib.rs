@@ -4,6 +4,9 @@
 //! its own item. So `#[replicated]` leaves its struct in a macro, through which `#[handlers]` passes its methods to `expand_actor!`.
 //!
 //! **A mistake gives one error.** The expansion goes on after it, so that the rest of the program still finds all names.
+//!
+//! **Each name that an expansion binds for itself begins with two underscores**, here and in those two macros. Hygiene is not enough: a
+//! variable cannot have the name of a unit struct, a constant or a static in scope, and each route of actix-web is a unit struct.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -43,14 +43,20 @@ impl<'a> Message<'a> {
         self.existing().map_or_else(|| quote!(#module::#name), |message| message.ty.to_token_stream())
     }
 
-    /// Returns the message with the names of the parameters. It serves as an expression and as a pattern.
+    /// Returns a variable for each parameter. The stored name will not do: that of `_query` may be the name of a route.
+    pub(crate) fn variables(&self) -> Vec<Ident> {
+        (0..self.members.len()).map(|position| format_ident!("__parameter_{position}")).collect()
+    }
+
+    /// Returns the message with its [variables](Self::variables). It serves as an expression and as a pattern.
     pub(crate) fn literal(&self) -> TokenStream {
         let path = self.path();
-        let names = self.handler.parameters.iter().map(|parameter| &parameter.name);
+        let members = &self.members;
+        let variables = self.variables();
         match self.handler.shape {
-            Shape::Message => quote!(#(#names)*),
-            Shape::Tuple => quote!(#path(#(#names),*)),
-            Shape::Default | Shape::Fields => quote!(#path { #(#names),* }),
+            Shape::Message => quote!(#(#variables)*),
+            Shape::Tuple => quote!(#path(#(#variables),*)),
+            Shape::Default | Shape::Fields => quote!(#path { #(#members: #variables),* }),
         }
     }
 
@@ -79,7 +85,7 @@ impl<'a> Message<'a> {
 
     /// Returns the type of the message for `replicated_actor!`, and its impls.
     pub(crate) fn implement(&self, checks: &mut Checks) -> (Type, TokenStream) {
-        let Handler { method, result, parameters, .. } = self.handler;
+        let Handler { method, result, .. } = self.handler;
         let (ty, mut impls) = match self.existing() {
             Some(Parameter { ty, .. }) => {
                 checks.require_stored(result);
@@ -89,7 +95,7 @@ impl<'a> Message<'a> {
             }
             None => (Type::Verbatim(self.path()), self.implement_new(checks)),
         };
-        let mut arguments: Vec<_> = parameters.iter().map(|parameter| parameter.name.clone()).collect();
+        let mut arguments = self.variables();
         if let Some(position) = self.handler.context {
             arguments.insert(position, format_ident!("__ctx"));
         }
@@ -148,7 +154,7 @@ impl<'a> Message<'a> {
             let inline = (!method.is_empty()).then(|| quote!(#[inline]));
             quote!(
                 #[automatically_derived]
-                impl ::core::#name for #path where #(for<'a> #types: ::core::#bound),* { #inline #method }
+                impl ::core::#name for #path where #(for<'__a> #types: ::core::#bound),* { #inline #method }
             )
         };
         TokenStream::from_iter([

@@ -12,7 +12,7 @@ use crate::handler::Handler;
 use crate::message::{Message, declare_module, module_name};
 use crate::syntax::{Mistakes, at, in_own_scope, is_one_of, stored_name, take_attributes, text_of};
 
-/// The methods that `Entities` has anyway. This list never grows, because a released program may have a field with any other name.
+/// The methods that `Entities` has anyway. Such a method would hide the one for a field of its name.
 const TAKEN: &str =
     "at_leaders clone entity into mirror mirror_in_parts scan shards wait_for_version with_timeout work";
 
@@ -93,11 +93,12 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
                     ),
                 );
             }
-            let signature = quote!(
-                fn #method(&self, key: impl ::core::convert::AsRef<str>) -> ::raft_actor_entities::EntityRef<#ty>
-            );
-            declared.extend(quote!(#(#docs)* #signature;));
-            implemented.extend(quote!(#signature { self.entity::<#ty>(key) }));
+            // A declaration binds nothing, so its parameter can have a name for the documentation.
+            let address = quote!(::raft_actor_entities::EntityRef<#ty>);
+            let [documented, signature] = [quote!(key), quote!(__key)]
+                .map(|key| quote!(fn #method(&self, #key: impl ::core::convert::AsRef<str>) -> #address));
+            declared.extend(quote!(#(#docs)* #documented;));
+            implemented.extend(quote!(#signature { self.entity::<#ty>(__key) }));
         } else if kind == "job" {
             let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeJob));
             jobs.extend(quote!(#name: #ty,));

@@ -30,7 +30,7 @@ pub(crate) struct State {
     pub(crate) migrations: Vec<(LitInt, Expr)>,
     pub(crate) is_supervised: bool,
     pub(crate) needs_date_and_random: bool,
-    /// Only with this option are `DateTimers` a collection, because a released program may have a type of that name.
+    /// Whether the option `date_timers` is given, without which `DateTimers` are no collection.
     has_date_timers: bool,
     handwritten: Vec<Ident>,
     pub(crate) collections: Vec<Collection>,

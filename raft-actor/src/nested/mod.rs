@@ -1,7 +1,6 @@
 //! Several actors on one node: a field with `#[actor]` holds a further [replicated actor](crate::attributes).
 //!
-//! [SEVERAL_ACTORS](crate::manual::guide::several_actors) is the guide. The prelude has nothing of this module, because a program may
-//! have a method `tell` of its own.
+//! [SEVERAL_ACTORS](crate::manual::guide::several_actors) is the guide.
 //!
 //! ```
 //! use raft_actor::prelude::*;

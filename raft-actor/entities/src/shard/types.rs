@@ -102,14 +102,14 @@ macro_rules! entities {
             const NAME: &'static str = ::core::stringify!($name);
 
             fn encode_result(
-                entity_type: &str,
-                key: &str,
-                done: $crate::Done<Self>,
+                __entity_type: &str,
+                __key: &str,
+                __done: $crate::Done<Self>,
             ) -> ::core::option::Option<::core::result::Result<$crate::support::Bytes, $crate::support::Refusal>> {
                 #[allow(unused_imports)]
-                use $crate::support::result_probe::{Probe, WithHandler as _, WithoutHandler as _};
-                $(if entity_type == <$entity as $crate::Entity>::NAME {
-                    return (&Probe::<$entity, Self>(::core::marker::PhantomData)).receiver().encode(key, done);
+                use $crate::support::result_probe::{Probe as __Probe, WithHandler as _, WithoutHandler as _};
+                $(if __entity_type == <$entity as $crate::Entity>::NAME {
+                    return (&__Probe::<$entity, Self>(::core::marker::PhantomData)).receiver().encode(__key, __done);
                 })+
                 // A newer build has started the job.
                 ::core::option::Option::Some(::core::result::Result::Err($crate::support::Refusal::OtherBuild))
@@ -175,25 +175,25 @@ macro_rules! entities {
                 }
 
                 fn handle(
-                    key: &str,
-                    command: __EntityCommand,
-                    turn: &mut __support::Turn<'_, '_>,
+                    __key: &str,
+                    __command: __EntityCommand,
+                    __turn: &mut __support::Turn<'_, '_>,
                 ) -> ::core::result::Result<__EntityResponse, __support::Refusal> {
-                    match command {
-                        $(__EntityCommand::$name(command) =>
-                            turn.handle::<$entity>(key, command).map(__EntityResponse::$name),)+
+                    match __command {
+                        $(__EntityCommand::$name(__command) =>
+                            __turn.handle::<$entity>(__key, __command).map(__EntityResponse::$name),)+
                     }
                 }
 
-                fn passes_low_disk(command: &__EntityCommand) -> bool {
-                    match command {
-                        $(__EntityCommand::$name(command) =>
-                            (const { <$entity as __support::StateMachine>::HOOKS.is_taken_on_low_disk })(command),)+
+                fn passes_low_disk(__command: &__EntityCommand) -> bool {
+                    match __command {
+                        $(__EntityCommand::$name(__command) =>
+                            (const { <$entity as __support::StateMachine>::HOOKS.is_taken_on_low_disk })(__command),)+
                     }
                 }
 
-                fn table_name(command: &__EntityCommand) -> &'static str {
-                    match command {
+                fn table_name(__command: &__EntityCommand) -> &'static str {
+                    match __command {
                         $(__EntityCommand::$name(_) => ::core::stringify!($name),)+
                     }
                 }
@@ -202,8 +202,8 @@ macro_rules! entities {
                     ::core::iter::IntoIterator::into_iter([$(&self.$name as &dyn __support::AnyTable),+])
                 }
 
-                fn table_mut(&mut self, name: &str) -> Option<&mut dyn __support::AnyTable> {
-                    match name {
+                fn table_mut(&mut self, __name: &str) -> Option<&mut dyn __support::AnyTable> {
+                    match __name {
                         $(::core::stringify!($name) => Some(&mut self.$name),)+
                         _ => None,
                     }
@@ -216,21 +216,21 @@ macro_rules! entities {
                 type Types = $types;
                 const NAME: &'static str = ::core::stringify!($name);
 
-                fn wrap(command: <Self as __support::StateMachine>::Command) -> __EntityCommand {
-                    __EntityCommand::$name(command)
+                fn wrap(__command: <Self as __support::StateMachine>::Command) -> __EntityCommand {
+                    __EntityCommand::$name(__command)
                 }
 
                 #[inline]
-                fn unwrap_sent(command: __EntityCommand) -> Option<<Self as __support::StateMachine>::Command> {
-                    match command {
-                        __EntityCommand::$name(command) => Some(command),
+                fn unwrap_sent(__command: __EntityCommand) -> Option<<Self as __support::StateMachine>::Command> {
+                    match __command {
+                        __EntityCommand::$name(__command) => Some(__command),
                         _ => None,
                     }
                 }
 
-                fn unwrap(response: __EntityResponse) -> Option<<Self as __support::StateMachine>::Response> {
-                    match response {
-                        __EntityResponse::$name(response) => Some(response),
+                fn unwrap(__response: __EntityResponse) -> Option<<Self as __support::StateMachine>::Response> {
+                    match __response {
+                        __EntityResponse::$name(__response) => Some(__response),
                         _ => None,
                     }
                 }

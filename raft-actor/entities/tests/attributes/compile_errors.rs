@@ -21,7 +21,7 @@ async fn caller(raft: RaftHandle<Cart>) -> u8 { raft.add(1).await.unwrap() + raf
 ";
 
 /// Returns the errors of the compiler, and the line of each.
-fn errors_of(program: &str) -> Vec<(usize, String)> {
+pub(crate) fn errors_of(program: &str) -> Vec<(usize, String)> {
     // Cargo has just built the library, so the newest one is of today's sources.
     let libraries = std::env::current_exe().expect("a test is a file").with_file_name("");
     let files = fs::read_dir(&libraries).expect("it is there").flatten().map(|file| file.path());
@@ -45,15 +45,58 @@ fn errors_of(program: &str) -> Vec<(usize, String)> {
     errors.map(|error| (line(error).unwrap_or(0), error.to_owned())).collect()
 }
 
+/// What else the program has beside a mistake. Each of these adds code that could repeat the error.
+#[derive(Debug, Clone, Copy)]
+enum Setting {
+    Alone,
+    /// The cart has collections of each kind.
+    Collections,
+    /// It also has a field with an actor.
+    Root,
+    /// It has the collections, and is both an entity and in a field of another actor.
+    Contained,
+}
+
+const ALL_SETTINGS: &[Setting] = &[Setting::Alone, Setting::Root, Setting::Contained];
+
+impl Setting {
+    /// Returns the program in this setting. Its lines keep their numbers.
+    fn apply_to(self, program: &str) -> String {
+        let (field, item) = match self {
+            Self::Alone => return program.to_owned(),
+            Self::Collections => ("", ""),
+            Self::Root => (
+                "#[actor] clerk: Clerk,",
+                "#[replicated] #[derive(Default)] struct Clerk { naps: Timers<clerk::Wake>, notes: Outbox<u8> }
+                #[handlers] impl Clerk { fn wake(&mut self) {} }",
+            ),
+            Self::Contained => (
+                "",
+                "#[replicated] #[derive(Default)] struct Store { #[actor] cart: Cart } #[handlers] impl Store {}
+                #[sharded] struct Chain { cart: Cart, ship: fn(count: u8) }",
+            ),
+        };
+        let head = format!(
+            "#[replicated(date_timers)] #[derive(Default)] struct Cart {{ delays: Timers<cart::Add>, \
+             dates: DateTimers<cart::Add>, letters: Outbox<String>, pairs: Outbox<(u8, u8)>, sales: Feed<(u8, u8)>, {field}"
+        );
+        let plain_head = "#[replicated] #[derive(Default)] struct Cart {";
+        assert!(program.contains(plain_head));
+        program.replace(plain_head, &head) + item
+    }
+}
+
 /// Each case has the code for this place, and a part of its advice.
-fn check(program: &str, place: &str, cases: &[(&str, &str)]) {
+fn check(program: &str, place: &str, settings: &[Setting], cases: &[(&str, &str)]) {
     let line = 1 + program.lines().position(|line| line.contains(place)).expect("the program has the place");
     let mut wrong = String::new();
-    for (code, advice) in cases {
-        let errors = errors_of(&program.replace(place, code));
-        if !matches!(&errors[..], [(at, error)] if *at == line && error.contains(advice)) {
-            wrong += &format!("\n=== {code}\n");
-            wrong.extend(errors.iter().map(|(_, error)| format!("error{error}")));
+    for setting in settings {
+        for (code, advice) in cases {
+            let errors = errors_of(&setting.apply_to(program).replace(place, code));
+            if !matches!(&errors[..], [(at, error)] if *at == line && error.contains(advice)) {
+                wrong += &format!("\n=== {setting:?}: {code}\n");
+                wrong.extend(errors.iter().map(|(_, error)| format!("error{error}")));
+            }
         }
     }
     assert!(wrong.is_empty(), "{wrong}");
@@ -72,7 +115,6 @@ fn mistake_in_a_handler() {
         ("fn join(&mut self, socket: Socket) {}", DERIVE),
         ("#[handler(tuple)] fn join(&mut self, socket: Socket, more: Vec<Socket>) -> Socket { socket }", DERIVE),
         ("fn socket(&self) -> Option<Socket> { None }", DERIVE),
-        ("fn name(&self, ctx: &QueryContext) -> String { ctx.key() }", "list `Cart` in a `#[sharded]` struct"),
         ("fn put(&mut self, text: &str) -> usize { text.len() }", "`String` for `&str`"),
         ("fn name(&self) -> &str { \"\" }", "`String` for `&str`"),
         ("fn put<T: ToString>(&mut self, text: T) {}", "cannot be generic"),
@@ -97,14 +139,18 @@ fn mistake_in_a_handler() {
         ("#[handler(name = \"add\")] fn put(&mut self) {}", "Choose another name"),
         ("#[handler(rename = \"a\")] fn put(&mut self) {}", "write `name = "),
         ("#[cfg(test)] fn put(&mut self) {}", "Remove the `cfg`"),
-        ("#[since(1)] fn put(&mut self) {}", "#[replicated(version = ..)]"),
         ("#[since(0)] fn get(&self) {}", "needs no version"),
         (
             "fn put(&mut self, ctx: &mut ApplyContext<'_>) { raft_actor::nested::Tell::tell::<Cart>(ctx, Socket) }",
             "`Cart` does not handle the command `Socket`",
         ),
     ];
-    check(PROGRAM, "// METHOD", &cases);
+    check(PROGRAM, "// METHOD", ALL_SETTINGS, &cases);
+    let outside_entities = [
+        ("fn name(&self, ctx: &QueryContext) -> String { ctx.key() }", "list `Cart` in a `#[sharded]` struct"),
+        ("#[since(1)] fn put(&mut self) {}", "#[replicated(version = ..)]"),
+    ];
+    check(PROGRAM, "// METHOD", &[Setting::Alone, Setting::Root], &outside_entities);
 }
 
 #[test]
@@ -114,7 +160,7 @@ fn key_in_a_plain_actor_with_either_prelude() {
         "only an entity",
     );
     for prelude in ["prelude::*", "prelude::raft_actor::{self, prelude::*}"] {
-        check(&PROGRAM.replace("prelude::*", prelude), "// METHOD", &[case]);
+        check(&PROGRAM.replace("prelude::*", prelude), "// METHOD", &[Setting::Alone], &[case]);
     }
 }
 
@@ -133,7 +179,7 @@ fn mistake_in_a_state() {
         ("#[serde(skip)] ends: Timers<cart::Add>", "Remove its `cfg` or `skip`"),
         ("mail: Outbox<u8>, more: Outbox<u8>", "a type of its own"),
     ];
-    check(&program, "// FIELD", &cases);
+    check(&program, "// FIELD", ALL_SETTINGS, &cases);
 }
 
 #[test]
@@ -161,7 +207,7 @@ fn mistake_in_a_field_with_an_actor() {
         ("#[actor] status: Till", "Give this field another name"),
         ("#[actor] bank: Till", "Give this field another name"),
     ];
-    check(&program, "// FIELD", &cases);
+    check(&program, "// FIELD", &[Setting::Alone, Setting::Root], &cases);
 }
 
 #[test]
@@ -195,5 +241,5 @@ fn mistake_in_an_item() {
         ),
         ("#[sharded] struct Shop { scan: Cart }", "Give this field another name"),
     ];
-    check(PROGRAM, "// ITEM", &cases);
+    check(PROGRAM, "// ITEM", &[Setting::Alone, Setting::Collections], &cases);
 }

@@ -3,6 +3,7 @@
 
 mod compile_errors;
 mod hidden_collections;
+mod local_names;
 mod rewritten;
 mod second_actor;
 mod several_actors;

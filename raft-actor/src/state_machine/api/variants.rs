@@ -38,7 +38,7 @@ const MAP_OF_ONE: u8 = 0x81;
 
 /// Returns whether the error of a [decoder](crate::extension::Hooks::command_decoder) means that this build lacks a variant of an enum.
 ///
-/// The decoders of released programs return only text. So this compares it with an error that serde makes here, whatever its words are.
+/// A decoder returns only text. So this compares it with an error that serde makes here, whatever its words are.
 pub fn is_unknown_variant(error: &str) -> bool {
     let sample = <serde::de::value::Error as serde::de::Error>::unknown_variant("", &[]).to_string();
     sample.split('`').next().is_some_and(|before_name| error.contains(before_name.trim_end()))

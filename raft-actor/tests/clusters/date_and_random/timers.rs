@@ -1,7 +1,5 @@
 //! Timers at dates.
 
-use raft_actor::date_and_random::DateTimers;
-
 use super::*;
 
 #[replicated(date_timers)]
