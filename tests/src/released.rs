@@ -21,6 +21,12 @@
 //! | `guard` | 1 | first states, the snapshot of a repair, a failed command, state records and the states of a stop |
 //! | `entry_kinds` | 1 | the entries of revision 5, and the snapshot that their replay has to give; the process was killed |
 //! | `nested_actors` | four disks of 1 | a nested actor with its jobs, dates, and one build at a time: in the log, in a snapshot, and after a stop |
+//! | `date_timers` | two clusters of 3 | an actor with timers at dates; one cluster was killed, and one was stopped |
+//! | `entity_date_timers` | two clusters of 3 | the same actor as entities; killed and stopped |
+//! | `migrated` | two clusters of 3 | one build at a time, and a state that was migrated to schema 1; killed and stopped |
+//! | `unverified` | 1 to 3 | one build at a time, whose stop has left unverified snapshots |
+//! | `on_disk` | two clusters of 3 | a state machine on disk; killed and stopped |
+//! | `sqlite_function` | two processes with 3 nodes | SQLite with a Rust function; killed and stopped; see [`write_sqlite_function`] |
 //! | `sqlite` | a process of `sqlite_service` | a database, a snapshot and a backup; the process was killed; see [`NotesService`] |
 //! | `actor_log`, `actor_snapshot`, `actor_restored` | 1 | a replicated actor with timers, an outbox and a feed; see [`ActorScenario`] |
 //! | `kv` | a process of `raft-kv` | times to live and a history, in a snapshot and the log after it; see [`KvView`] |
@@ -34,6 +40,7 @@ use serde_json::Value as Json;
 mod actor_fixture;
 mod client_answers;
 mod data_dir_contents;
+mod date_timers_fixtures;
 mod disk_archive;
 mod entity_fixture;
 mod entry_kinds_fixture;
@@ -47,6 +54,8 @@ mod keys_fixture;
 mod kv_fixture;
 mod multi_group_fixture;
 mod nested_actors_fixture;
+mod on_disk_fixture;
+mod one_build_fixtures;
 mod raffle;
 mod rollout;
 mod sample_messages;
@@ -55,10 +64,13 @@ mod shop;
 mod single_group_fixture;
 mod snapshot_contents;
 mod sqlite_fixture;
+mod sqlite_function_fixture;
+mod three_hosts;
 
 pub use actor_fixture::{ActorScenario, ActorView};
 pub use client_answers::{AnyRegister, ClientView};
 pub use data_dir_contents::{commands, contents, is_within};
+pub use date_timers_fixtures::{LoansKind, continue_date_timers};
 pub use disk_archive::{pack, unpack, unpack_directory};
 pub use entity_fixture::continue_entities;
 pub use entry_kinds_fixture::continue_entry_kinds;
@@ -72,11 +84,14 @@ pub use keys_fixture::continue_keys;
 pub use kv_fixture::KvView;
 pub use multi_group_fixture::RunningGroups;
 pub use nested_actors_fixture::continue_nested_actors;
+pub use on_disk_fixture::continue_on_disk;
+pub use one_build_fixtures::{continue_migrated, continue_unverified};
 pub use rollout::{Rollout, carried};
 pub use sample_messages::{frame_bytes, frame_digits, messages};
 pub use shared_groups_fixture::continue_shared_groups;
 pub use single_group_fixture::RunningHosts;
 pub use sqlite_fixture::NotesService;
+pub use sqlite_function_fixture::{continue_sqlite_function, write_sqlite_function};
 
 /// The disk of each host, by its node id.
 pub type Disks = BTreeMap<u64, SimDisk>;
@@ -110,11 +125,21 @@ pub enum Scenario {
     EntryKinds,
     /// Four disks of one host with a nested actor, dates, and one build at a time.
     NestedActors,
+    /// A killed and a stopped cluster of an actor with timers at dates.
+    DateTimers,
+    /// A killed and a stopped cluster of entities with timers at dates.
+    EntityDateTimers,
+    /// A killed and a stopped cluster with one build at a time, whose state was migrated.
+    Migrated,
+    /// A stopped cluster with one build at a time, whose last state is only in unverified snapshots.
+    Unverified,
+    /// A killed and a stopped cluster of a state machine on disk.
+    OnDisk,
 }
 
 impl Scenario {
     /// All scenarios for which data directories are written.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 18] = [
         Self::Members,
         Self::Groups,
         Self::Grown,
@@ -128,6 +153,11 @@ impl Scenario {
         Self::Guard,
         Self::EntryKinds,
         Self::NestedActors,
+        Self::DateTimers,
+        Self::EntityDateTimers,
+        Self::Migrated,
+        Self::Unverified,
+        Self::OnDisk,
     ];
 
     /// Returns the name of the scenario's files, without `.pack` and `.json`.
@@ -146,6 +176,11 @@ impl Scenario {
             Self::Guard => "guard",
             Self::EntryKinds => "entry_kinds",
             Self::NestedActors => "nested_actors",
+            Self::DateTimers => "date_timers",
+            Self::EntityDateTimers => "entity_date_timers",
+            Self::Migrated => "migrated",
+            Self::Unverified => "unverified",
+            Self::OnDisk => "on_disk",
         }
     }
 
@@ -165,6 +200,11 @@ impl Scenario {
             Self::Guard => (guard_fixture::write().await, BTreeMap::new()),
             Self::EntryKinds => (entry_kinds_fixture::write().await, BTreeMap::new()),
             Self::NestedActors => (nested_actors_fixture::write().await, BTreeMap::new()),
+            Self::DateTimers => (date_timers_fixtures::write(LoansKind::Actor).await, BTreeMap::new()),
+            Self::EntityDateTimers => (date_timers_fixtures::write(LoansKind::Entities).await, BTreeMap::new()),
+            Self::Migrated => (one_build_fixtures::write_migrated().await, BTreeMap::new()),
+            Self::Unverified => (one_build_fixtures::write_unverified().await, BTreeMap::new()),
+            Self::OnDisk => on_disk_fixture::write().await,
         };
         let contents = disks.iter().map(|(node, disk)| (*node, contents(disk))).collect();
         (disks, Expected { contents, told })

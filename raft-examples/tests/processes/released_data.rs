@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_tests::released::{KvView, NotesService, continue_examples, unpack_directory};
+use raft_tests::released::{KvView, NotesService, continue_examples, continue_sqlite_function, unpack_directory};
 use tempfile::TempDir;
 
 use crate::examples::example_path;
@@ -22,6 +22,14 @@ fn released_sqlite_and_its_backup_keep_their_rows() {
     let notes = NotesService { program: example_path("sqlite_service"), raftctl: env!("CARGO_BIN_EXE_raftctl").into() };
     for pack in packs("sqlite.pack") {
         notes.check_and_continue(&fs::read(pack).expect("it is there")).expect("there is space");
+    }
+}
+
+#[test]
+fn released_sqlite_function_keeps_its_rows_and_responses_after_a_kill_and_a_stop() {
+    let stock = example_path("released_stock");
+    for pack in packs("sqlite_function.pack") {
+        continue_sqlite_function(&stock, &fs::read(pack).expect("it is there")).expect("there is space");
     }
 }
 

@@ -10,11 +10,13 @@ use clap::Parser;
 use raft_actor::envelope::Envelope;
 use raft_tests::released::{
     ActorScenario, KvView, NotesService, Rollout, Scenario, frame_digits, greeting, messages, pack, write_examples,
+    write_sqlite_function,
 };
 use serde::Serialize;
 
 /// Writes data directories with this build (logs, snapshots, sessions, a state machine on disk, a backup, timers, an
-/// outbox, a feed, idempotency keys, apply records, nested actors, entities and SQLite), and the bytes of its messages.
+/// outbox, a feed, idempotency keys, apply records, nested actors, migrations, entities and SQLite), and the bytes of
+/// its messages.
 ///
 /// The tests of every later build read them. So write them with the build that is released, and commit them.
 #[derive(Debug, Parser)]
@@ -54,6 +56,8 @@ fn write_fixtures(Options { directory, raft_kv }: &Options) -> io::Result<()> {
         raftctl: raft_kv.with_file_name("raftctl"),
     };
     fs::write(directory.join("sqlite.pack"), notes.write()?)?;
+    let stock = raft_kv.with_file_name("examples/released_stock");
+    fs::write(directory.join("sqlite_function.pack"), write_sqlite_function(&stock)?)?;
     fs::write(directory.join("examples.pack"), write_examples(&raft_kv.with_file_name("examples"))?)?;
     for scenario in Scenario::ALL {
         let (disks, expected) = system.block_on(scenario.write());

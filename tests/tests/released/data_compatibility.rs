@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use raft_actor::OnDisk;
 use raft_tests::register::DiskRegister;
 use raft_tests::released::{
-    ClientView, Disks, Expected, IN_BACKUP, RunningGroups, RunningHosts, Scenario, contents, continue_entities,
-    continue_entry_kinds, continue_guarded, continue_jobs, continue_keys, continue_nested_actors,
-    continue_past_fatal_entry, continue_shared_groups, is_within, pack, restore_backup, unpack,
+    ClientView, Disks, Expected, IN_BACKUP, LoansKind, RunningGroups, RunningHosts, Scenario, contents,
+    continue_date_timers, continue_entities, continue_entry_kinds, continue_guarded, continue_jobs, continue_keys,
+    continue_migrated, continue_nested_actors, continue_on_disk, continue_past_fatal_entry, continue_shared_groups,
+    continue_unverified, is_within, pack, restore_backup, unpack,
 };
 
 /// Returns the directories of all builds whose data is kept.
@@ -57,6 +58,11 @@ async fn continue_cluster(scenario: Scenario, mut disks: Disks, mut expected: Ex
         Scenario::Guard => return continue_guarded(&disks).await,
         Scenario::EntryKinds => return continue_entry_kinds(&disks).await,
         Scenario::NestedActors => return continue_nested_actors(&disks).await,
+        Scenario::DateTimers => return continue_date_timers(&disks, LoansKind::Actor).await,
+        Scenario::EntityDateTimers => return continue_date_timers(&disks, LoansKind::Entities).await,
+        Scenario::Migrated => return continue_migrated(&disks).await,
+        Scenario::Unverified => return continue_unverified(&disks).await,
+        Scenario::OnDisk => return continue_on_disk(&disks, &expected.told).await,
         Scenario::Members | Scenario::Grown | Scenario::Restored | Scenario::Recovered => {}
     }
     let told = expected.told.get_mut(&1).expect("the only group");
@@ -167,6 +173,31 @@ async fn released_nested_actors_replay_to_the_same_state_and_job_keys() {
 }
 
 #[actix_rt::test]
+async fn released_date_timers_fire_once_after_a_kill_and_a_stop() {
+    assert_fixture_resumes(Scenario::DateTimers).await;
+}
+
+#[actix_rt::test]
+async fn released_date_timers_of_entities_fire_once_after_a_kill_and_a_stop() {
+    assert_fixture_resumes(Scenario::EntityDateTimers).await;
+}
+
+#[actix_rt::test]
+async fn released_migrated_state_passes_to_another_build_after_a_kill_and_a_stop() {
+    assert_fixture_resumes(Scenario::Migrated).await;
+}
+
+#[actix_rt::test]
+async fn released_unverified_snapshots_pass_to_a_corrected_build() {
+    assert_fixture_resumes(Scenario::Unverified).await;
+}
+
+#[actix_rt::test]
+async fn released_state_on_disk_resumes_after_a_kill_and_a_stop() {
+    assert_fixture_resumes(Scenario::OnDisk).await;
+}
+
+#[actix_rt::test]
 async fn released_grown_cluster_survives_replaced_disk() {
     assert_fixture_resumes(Scenario::Grown).await;
 }
@@ -211,7 +242,7 @@ fn fixtures_cover_every_snapshot_and_record_version() {
 /// These formats are written only under a condition, so a scenario could lose them without failing.
 #[test]
 fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() {
-    let formats: [(&str, &[u8]); 19] = [
+    let formats: [(&str, &[u8]); 23] = [
         ("entities.pack", b"\xa4Live\xa5depot"),
         ("jobs.pack", b"\xa7outside"),
         ("sqlite.pack", b"raft_sqlite_settings"),
@@ -231,6 +262,10 @@ fn fixtures_cover_the_later_formats_of_shards_and_sqlite_and_the_apply_record() 
         ("nested_actors.pack", b"\xa5@till"),
         ("nested_actors.pack", b"\xa5spare\xdf"),
         ("kv.pack", b"raft-an\n"),
+        ("date_timers.pack", b"\xa5dates"),
+        ("entity_date_timers.pack", b"\xa5dates"),
+        ("migrated.pack", b"\xa6schema\x01"),
+        ("unverified.pack", b"raft-un\n"),
     ];
     for (name, mark) in formats {
         let has_mark = |file: &PathBuf| fs::read(file).expect("it is there").windows(mark.len()).any(|at| at == mark);
