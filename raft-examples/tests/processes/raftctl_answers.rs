@@ -1,4 +1,4 @@
-//! `raftctl` with the recorded answers of each release, with those of a newer node, and with the JSON of another service.
+//! `raftctl` with the recorded answers of each release since 0.1.6, with those of a newer node, and with the JSON of another service.
 //!
 //! `../released/answers/record.py` says how the answers were recorded.
 
@@ -14,24 +14,7 @@ use serde_json::{Value, json};
 
 use crate::raftctl::{command, run_expecting_success};
 
-const RECORDINGS: [&str; 14] = [
-    "440ca29-raft-kv",
-    "f00ddb2-raft-kv",
-    "a7a3dc3d-raft-kv",
-    "5cf14c36-raft-kv",
-    "5cf14c36-bank",
-    "b9f0d041-raft-kv",
-    "b9f0d041-bank",
-    "b9f0d041-orders",
-    "0a4a1d99-raft-kv",
-    "0a4a1d99-bank",
-    "0a4a1d99-orders",
-    "d442502c-raft-kv",
-    "d442502c-bank",
-    "d442502c-orders",
-];
-/// The end of the warning of `add`.
-const OLDER_LEADER: &str = "(the leader runs an older release). Going on with that address\n";
+const RECORDINGS: [&str; 3] = ["76219903-raft-kv", "76219903-bank", "76219903-orders"];
 const FOREIGN: [&str; 3] = [r#"{"status":"ok"}"#, "{}", "[]"];
 
 /// A command, with its exit code, its output in both forms, and what the node has answered.
@@ -68,10 +51,6 @@ impl Step {
     fn playback(&self) -> impl FnMut(&str) -> Exchange + Send {
         let mut left = self.exchanges.clone();
         move |request| match Vec::from_iter((0..left.len()).filter(|at| left[*at].request == request))[..] {
-            // No recorded release has that route.
-            [] if request.starts_with("POST /raft/check-address") => {
-                Exchange { status: 404, ..ok(json!({ "error": "no_such_route", "detail": "there is no such route" })) }
-            }
             [] => panic!("{}: no answer to {request} was recorded", self.command),
             [last] => left[last].clone(),
             [first, ..] => left.remove(first),
@@ -135,9 +114,7 @@ fn answers_of_each_release_are_understood() {
     for recording in RECORDINGS {
         for step in steps(recording) {
             let (code, output, errors) = run(dir.path(), &step.command, step.playback());
-            let (warning, errors) = errors.split_once(OLDER_LEADER).unwrap_or(("", &errors));
-            assert_eq!(warning.starts_with("raftctl: warning"), step.command.starts_with("add "), "{}", step.command);
-            assert_eq!((code, &(output + errors)), (step.code, &step.text), "{recording}: {}", step.command);
+            assert_eq!((code, &(output + &errors)), (step.code, &step.text), "{recording}: {}", step.command);
             let (code, output, _) = run(dir.path(), &format!("{} --json", step.command), step.playback());
             assert_eq!((code, &output), (step.code, &step.json), "{recording}: {} --json", step.command);
         }
@@ -145,9 +122,9 @@ fn answers_of_each_release_are_understood() {
 }
 
 #[test]
-fn nodes_of_each_release_with_backups_are_exported() {
+fn nodes_of_each_release_are_exported() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    for recording in &RECORDINGS[1..] {
+    for recording in RECORDINGS {
         let steps = steps(recording);
         let backup = steps.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
         let (code, output, errors) = run(dir.path(), "export", backup.playback());
@@ -179,7 +156,7 @@ fn make_newer(value: &mut Value) {
 #[test]
 fn fields_and_codes_of_a_newer_node_are_passed_on() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    for step in RECORDINGS.into_iter().filter(|name| name.starts_with("d442502c")).flat_map(steps) {
+    for step in RECORDINGS.into_iter().flat_map(steps) {
         let run_newer = |words: &str| {
             let mut playback = step.playback();
             run(dir.path(), words, |request| {
@@ -209,7 +186,7 @@ fn fields_and_codes_of_a_newer_node_are_passed_on() {
 #[test]
 fn no_command_takes_foreign_json_for_success() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let bank = steps("d442502c-bank");
+    let bank = steps("76219903-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
     let more = ["watch", "record events", "backup -", "export", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
@@ -234,7 +211,7 @@ fn no_command_takes_foreign_json_for_success() {
 fn foreign_json_fails_after_a_real_status_too() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let is_first_question = |request: &str| request.starts_with("GET /raft/status") || request.ends_with("=stale");
-    for step in steps("d442502c-bank").iter().filter(|step| step.code == 0) {
+    for step in steps("76219903-bank").iter().filter(|step| step.code == 0) {
         let is_affected = step.exchanges.iter().any(|exchange| !is_first_question(&exchange.request));
         for foreign in FOREIGN {
             let mut playback = step.playback();

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Records what the real nodes of a release answer to raftctl. ../../processes/raftctl_answers.rs plays that back.
 
-Build the release's program from `git archive COMMIT`, with `cargo build -p raft-examples --bin raft-kv` or `--example bank`.
+Build the release's program from `git archive COMMIT`, with `cargo build -p raft-examples --bin raft-kv`, `--example bank` or `--example orders`.
 Then, with today's raftctl and 20 free ports from PORT on:
 
     record.py RAFTCTL PROGRAM PORT > COMMIT-NAME.jsonl
@@ -58,7 +58,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
 
 
 def record(*commands):
-    """Runs each command on the cluster, and then with --json on the same answers. Returns whether the last has succeeded."""
+    """Runs each command on the cluster, and then with --json on the same answers."""
     global playback
     for command in commands:
         words = [raftctl, "--node", address(0), *command.split()]
@@ -73,7 +73,6 @@ def record(*commands):
         ]
         printed = (text.stdout + text.stderr).replace(address(0), "NODE")
         print(json.dumps({"command": command, "code": text.returncode, "text": printed, "json": objects.stdout, "exchanges": rows}))
-    return text.returncode == 0
 
 
 def start(ids, peers, *options):
@@ -94,10 +93,7 @@ def stop():
 threading.Thread(target=http.server.ThreadingHTTPServer(("127.0.0.1", port), Proxy).serve_forever, daemon=True).start()
 try:
     start([1, 2, 3], [1, 2, 3], "--join")
-    if not record("status", "init"):
-        stop()
-        start([1, 2, 3], [1, 2, 3])
-    record("transfer 1")
+    record("status", "init", "transfer 1")
     writes = {"raft-kv": ("PUT", "/kv/a", "1"), "bank": ("POST", "/accounts/a/deposit", '{"amount":5}')}
     ask(*writes.get(name, ("POST", "/orders/a", '{"cents":5}')), {"Content-Type": "application/json"})
     start([4], [1, 2, 3, 4], "--join")
@@ -124,7 +120,6 @@ try:
         record(f"move 0 --from {max(hosts)} --to {min({1, 2, 3, 4} - hosts)}", "remove 4")
         stop()
         start([1], [1, 2], "--join")
-        record("init --for-restore") or record("init")
-        record("restore file")
+        record("init --for-restore", "restore file")
 finally:
     stop()
