@@ -7,8 +7,6 @@ use std::{fs, io};
 
 use super::options::Program;
 
-/// The source of [`Program::Groups`], which version 0.1.2 lacks.
-const GROUPS_SOURCE: &str = "tests/examples/many_groups.rs";
 /// Cargo settings for a build that is used only once. Building takes longer than the test, so nothing is optimised.
 const QUICK: [(&str, &str); 2] = [("CARGO_PROFILE_DEV_OPT_LEVEL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "false")];
 
@@ -102,12 +100,6 @@ impl Build {
         prefix.push(source.join(""));
         git(&["read-tree".as_ref(), name.as_ref()])?;
         git(&["checkout-index".as_ref(), "--all".as_ref(), "--force".as_ref(), &prefix])?;
-        if kind == Program::Groups {
-            let path = source.join(GROUPS_SOURCE);
-            fs::create_dir_all(path.with_file_name(""))
-                .and_then(|()| fs::copy(workspace.join(GROUPS_SOURCE), &path))
-                .map_err(|source| BuildError::Directory { path, source })?;
-        }
         let program = cargo_build(&source, &target, &QUICK, kind)?;
         fs::write(&done, "").map_err(|error| BuildError::Directory { path: done, source: error })?;
         Ok(Self { name, program })

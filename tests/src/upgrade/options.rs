@@ -25,14 +25,14 @@ use clap::{Parser, ValueEnum};
 #[derive(Debug, Clone, Parser)]
 #[command(name = "raft-upgrade", version, after_help = EXAMPLE)]
 pub struct Options {
-    /// The program that the nodes run. All but `kv` need version 0.1.2 or later
+    /// The program that the nodes run
     #[arg(long, value_enum, default_value_t = Program::Kv)]
     pub program: Program,
     /// Replaces two disks in the middle of each upgrade and each rollback, one under each build. Not for `kv`
     #[arg(long)]
     pub replace_disks: bool,
     /// The old build: a commit, or a program that is built already
-    #[arg(long, value_name = "COMMIT|FILE", default_value = "d442502c")]
+    #[arg(long, value_name = "COMMIT|FILE", default_value = "76219903")]
     pub from: String,
     /// The new build, likewise [default: the files of the workspace as they are]
     #[arg(long, value_name = "COMMIT|FILE")]
@@ -75,9 +75,8 @@ pub enum Program {
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
-  cargo run -p raft-tests --bin raft-upgrade -- --from 5cf14c36
   cargo run -p raft-tests --bin raft-upgrade -- --program groups --replace-disks
-  cargo run -p raft-tests --bin raft-upgrade -- --from 440ca29 --rounds 3 --kill --json
+  cargo run -p raft-tests --bin raft-upgrade -- --from HEAD~10 --rounds 3 --kill --json
   cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";
 
 impl Options {
