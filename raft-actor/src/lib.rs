@@ -4,7 +4,6 @@
 //! This program runs three nodes in one process, as a test would:
 //!
 //! ```
-//! use raft_actor::collections::StateMap;
 //! use raft_actor::prelude::*;
 //!
 //! #[replicated]
@@ -69,7 +68,6 @@
 //! [`RaftHandle::write`]: RaftHandle::write
 //! [`maybe_applied`]: WriteError::maybe_applied
 //! [`once`]: RaftHandle::once
-//! [`write_once`]: RaftHandle::write_once
 //! [`write_as_leader`]: RaftHandle::write_as_leader
 //! [`call_as_leader`]: RaftHandle::call_as_leader
 //! [`write_many`]: RaftHandle::write_many
@@ -114,7 +112,7 @@
 //! |                             | --- Rehearse -----------------------------> [StateMachineActor]
 //! |                             | <-- Rehearsed -----------------------------   owns your state,
 //! |                             | --- Apply, Query, TakeSnapshot ----------->   and a copy for
-//! |  Input, LocalChange         | <-- Applied, SnapshotDone -----------------   dry runs
+//! |  Input                      | <-- Applied, SnapshotDone -----------------   dry runs
 //! |    |                        |
 //! |    v                        | --- Persist, Flush -----------------------> [LogStorageActor]
 //! |  Raft::step, in one role:   | <-- Persisted -----------------------------   one for each host
