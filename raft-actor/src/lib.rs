@@ -141,15 +141,13 @@
 //! and one `Flush` makes the log take all of them.
 //!
 //! # Extending the library
-//! These modules are for authors of wrappers, transports, logs and simulators. Applications need none of them.
+//! These modules are for authors of wrappers, transports and logs. Applications need none of them.
 //!
 //! | to | see |
 //! |---|---|
-//! | wrap a state machine or a client, or build a server | [`extension`] |
+//! | wrap a state machine or a client | [`extension`] |
 //! | carry messages between hosts | [`transport`], and [`envelope`] for the messages and their encoding |
-//! | serve or write a remote client | [`remote`] |
 //! | store logs in another way | [`log_storage`] |
-//! | replace the time, and see each step of a node | [`clock`], [`observer`] |
 //! | use the rules of Raft without actors | [`consensus`] |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -167,7 +165,7 @@ mod builds;
 mod busy_poll;
 mod callers;
 pub mod client;
-pub mod clock;
+mod clock;
 pub mod collections;
 mod contained_panics;
 pub mod date_and_random;
@@ -193,7 +191,7 @@ mod metrics;
 pub mod migrations;
 pub mod nested;
 mod node;
-pub mod observer;
+mod observer;
 pub mod prelude;
 pub mod recovery;
 mod registry;
@@ -203,7 +201,7 @@ mod replication;
 pub mod revision;
 pub mod state_machine;
 mod tasks;
-pub mod test_counter;
+mod test_counter;
 #[cfg(test)]
 mod tests;
 pub mod transport;
@@ -218,13 +216,6 @@ use raft_test_support::{fuzz, length};
 #[doc(no_inline)]
 pub use bytes::Bytes;
 pub use raft_actor_core as consensus;
-
-#[cfg(feature = "explore")]
-#[doc(hidden)]
-pub use builds::explored as explored_builds;
-#[cfg(feature = "explore")]
-#[doc(hidden)]
-pub use node::advises_repair_from_leader;
 
 // The front page shows the types that most applications use.
 #[doc(inline)]

@@ -10,7 +10,7 @@ use crate::host::{
     GROUP, GroupError, GroupOptions, HostBuilder, MemberOptions, NodeThread, Placement, RaftHost, StartError,
     member_option_setters,
 };
-use crate::internal::founded_by_majority;
+use crate::internal::options::founded_by_majority;
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
 use crate::transport::LocalNetwork;
@@ -221,7 +221,8 @@ impl<S: StateMachine> LocalCluster<S> {
     ///
     /// ```
     /// use raft_actor::DesiredMembership;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -253,7 +254,8 @@ impl<S: StateMachine> LocalCluster<S> {
     /// Panics if the cluster has no such group, or if that node does not run.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let cluster = LocalCluster::<Counter>::builder(3).groups(8).start(Counter::default).await?;

@@ -3,7 +3,7 @@
 
 mod threads;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{Placement, RaftHost};
 use threads::threads;

@@ -4,7 +4,7 @@
 use std::fs::File;
 
 use raft_actor::RaftHost;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -4,7 +4,7 @@
 mod threads;
 
 use raft_actor::LocalCluster;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use threads::threads;
 
 #[tokio::test]

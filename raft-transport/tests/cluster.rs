@@ -1,6 +1,6 @@
 //! Complete hosts that communicate over TCP.
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{DesiredMembership, RaftHandle, Status};
 use raft_test_clusters::TcpCluster;
 use raft_transport::TcpCounterKind;

@@ -1,5 +1,5 @@
 //! A host with 40 groups, for `raft-upgrade --program groups`. Each group is an account, with the routes of the example
-//! `bank`. `raft-upgrade` also builds this file with the released library, so it may use only the API of that release.
+//! `bank`.
 
 use std::path::PathBuf;
 

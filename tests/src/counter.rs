@@ -1,4 +1,4 @@
 //! The simplest state machine, for tests and programs that do not care about the state.
 
 #[doc(inline)]
-pub use raft_actor::test_counter::Counter;
+pub use raft_actor::internal::test_counter::Counter;

@@ -33,7 +33,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 

@@ -1,6 +1,6 @@
 //! `raftctl entities`: lists the keys of entities.
 
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor_server::http::bodies::{KeysAnswer, TypesAnswer};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use raft_actor::backup::BackupError;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 
 /// The reason why a command failed. The text says what to do.
 #[derive(Debug, thiserror::Error)]

@@ -1,8 +1,8 @@
 //! The commands that show, check and maintain the groups of a node.
 
 use raft_actor::GroupId;
-use raft_actor::extension::ErrorCode;
 use raft_actor::handle::{NotCompared, StateCheck};
+use raft_actor::internal::ErrorCode;
 use raft_actor::web::bodies::{DropTimerAnswer, PurgeAnswer, SnapshotAnswer};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_actor::backup::BackupInfo;
-use raft_actor::recovery::{InspectedGroup, InspectedIdentity, InspectedSegment, Inspection, inspect};
+use raft_actor::internal::recovery::{InspectedGroup, InspectedIdentity, InspectedSegment, Inspection, inspect};
 use serde_json::json;
 
 use super::backup_file::CheckedBackup;

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor::web::bodies::{
     AddressAnswer, AddressRequest, MembershipAnswer, MembershipRequest, TransferAnswer, TransferRequest,
 };

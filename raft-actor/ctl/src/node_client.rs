@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

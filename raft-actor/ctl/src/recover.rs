@@ -5,9 +5,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_actor::LogIndex;
-use raft_actor::recovery::{
-    self, CutRefusal, DroppedEntries, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport, UnprovenEntry,
+use raft_actor::internal::recovery::{
+    DroppedEntries, UnprovenEntry, drop_without_proof, inspect, plan_past_fatal_entry, plan_without_proof,
+    recover_past_fatal_entry, write_evidence,
 };
+use raft_actor::recovery;
+use raft_actor::recovery::{CutRefusal, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport};
 use raft_actor_server::internal::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
 use serde_json::json;
 
@@ -89,10 +92,10 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
     let (recovery, note) = match (options.yes, options.fatal_entry) {
         (true, false) => run_preserving_owner(path, || Ok(recovery::recover_copying(path, copied)?))?,
         (true, true) => {
-            run_preserving_owner(path, || recovery::recover_past_fatal_entry(path, evidence, copied).map_err(explain))?
+            run_preserving_owner(path, || recover_past_fatal_entry(path, evidence, copied).map_err(explain))?
         }
         (false, false) => (recovery::plan(path)?, String::new()),
-        (false, true) => (recovery::plan_past_fatal_entry(path, evidence).map_err(explain)?, String::new()),
+        (false, true) => (plan_past_fatal_entry(path, evidence).map_err(explain)?, String::new()),
     };
     let mut object = json!(recovery);
     object["done"] = options.yes.into();
@@ -113,7 +116,7 @@ pub(super) fn run(options: &RecoverOptions, out: Printer) -> Result<(), Failure>
 fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Result<(), Failure> {
     let path = &options.data_dir;
     if !options.yes {
-        recovery::inspect(path)?;
+        inspect(path)?;
         let text = format!(
             "This would write the member's evidence about entry {entry} into its data directory. The node must be stopped, \
              and does not start while that file is there. Nothing was changed yet.\n\n\
@@ -122,7 +125,7 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
         );
         return out.print(|| text, [json!({ "file": null, "done": false })]);
     }
-    let (file, _) = run_preserving_owner(path, || Ok(recovery::write_evidence(path, entry)?))?;
+    let (file, _) = run_preserving_owner(path, || Ok(write_evidence(path, entry)?))?;
     let text = format!(
         "Copy {} to the member that you recover, and leave the original here: it keeps this node from starting.\n\
          To give up the recovery, delete the file and its copies.",
@@ -326,9 +329,9 @@ fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) ->
         error => explain_refusal(error, options),
     };
     let (done, note) = if options.yes {
-        run_preserving_owner(path, || recovery::drop_without_proof(path, &entry, evidence, COPIED).map_err(explain))?
+        run_preserving_owner(path, || drop_without_proof(path, &entry, evidence, COPIED).map_err(explain))?
     } else {
-        (recovery::plan_without_proof(path, &entry, evidence).map_err(explain)?, String::new())
+        (plan_without_proof(path, &entry, evidence).map_err(explain)?, String::new())
     };
     let mut object =
         done.recovery.as_ref().map_or_else(|| json!({ "other_members": done.other_members }), |it| json!(it));
@@ -382,7 +385,7 @@ fn describe_dropped(done: &DroppedEntries, options: &RecoverOptions) -> String {
 
 /// Adds the option `--without-proof` to a refusal that only the proof is missing for.
 fn offer_without_proof(refusal: Failure, options: &RecoverOptions) -> Failure {
-    let groups = recovery::inspect(&options.data_dir).map(|found| found.groups).unwrap_or_default();
+    let groups = inspect(&options.data_dir).map(|found| found.groups).unwrap_or_default();
     let mut steps = format!("{refusal}.\n");
     let mut has_named = false;
     for (group, index) in groups.iter().filter_map(|found| Some((found.group, found.unfinished_entry?))) {

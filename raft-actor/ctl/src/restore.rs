@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use clap::Args;
 use raft_actor::LogIndex;
 use raft_actor::backup::{self, BackupError, BackupFile, BackupInfo, NewCluster, RestoreReport};
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor_entities::BackupSummary;
 use raft_actor_server::http::bodies::RestoreAnswer;
 use raft_actor_server::internal::ProgramRecord;

@@ -5,7 +5,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor::web::bodies::{GroupRow, MembershipRequest};
 use raft_actor_server::http::bodies::{MoveAnswer, MoveRequest};
 use raft_actor_server::internal::Peer;

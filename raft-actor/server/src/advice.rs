@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::io;
 
-use raft_actor::extension::Remedy;
+use raft_actor::internal::Remedy;
 
 /// Returns the sentence that follows a message with this remedy, or nothing.
 pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {

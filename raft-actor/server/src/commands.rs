@@ -29,7 +29,7 @@ pub(crate) fn block_on(program: LocalBoxFuture<'_, ExitCode>) -> ExitCode {
     };
     let program = async {
         // The program's tasks, and the routes on its own port, run on this thread.
-        raft_actor::extension::gather_requests();
+        raft_actor::internal::gather_requests();
         program.await
     };
     let code = actix_rt::System::with_tokio_rt(|| runtime.clone()).block_on(program);

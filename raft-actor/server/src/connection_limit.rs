@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use actix_web::HttpResponse;
 use actix_web::dev::{Extensions, ServiceRequest};
 use actix_web::rt::net::TcpStream;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_transport::descriptors::{self, DescriptorAvailability};
 use serde_json::json;
 use socket2::SockRef;

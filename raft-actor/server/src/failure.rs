@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use raft_actor::extension::Remedy;
+use raft_actor::internal::Remedy;
 use raft_actor::log_storage::LogError;
 use raft_actor::{StartError, StopReason};
 

@@ -12,7 +12,7 @@ const KEEPALIVE_PROBES: u32 = 3;
 
 /// Call this on the thread that serves the connection.
 pub(crate) fn prepare(socket: &TcpStream) {
-    raft_actor::extension::gather_requests();
+    raft_actor::internal::gather_requests();
     set_options(&SockRef::from(socket));
 }
 

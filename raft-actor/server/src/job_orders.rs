@@ -4,10 +4,11 @@ use actix_web::http::Method;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::RaftAdmin;
-use raft_actor::extension::ErrorCode;
 use raft_actor::handle::OutboxError;
+use raft_actor::internal::ErrorCode;
+use raft_actor::internal::web;
 use raft_actor::state_machine::OutboxReport;
-use raft_actor::web::{explained, support};
+use raft_actor::web::explained;
 use serde_json::{Value, json};
 
 use crate::http::bodies::{JobsAnswer, JobsRequest, ShardRow, ShardsAnswer};

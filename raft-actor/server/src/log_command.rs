@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
+use raft_actor::internal::remote;
 use raft_actor::recovery::{RecoveryError, StoredCommand, StoredLog};
-use raft_actor::{GroupId, LogIndex, remote};
+use raft_actor::{GroupId, LogIndex};
 
 use crate::config::ConfigError;
 use crate::data_dir::ProgramRecord;

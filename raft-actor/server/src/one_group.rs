@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use actix_web::web::Payload;
 use actix_web::{FromRequest, HttpRequest, Result};
 use futures_util::future::{BoxFuture, LocalBoxFuture, ready};
-use raft_actor::web::support::{AdminRoute, Answer, Target};
+use raft_actor::internal::web::{AdminRoute, Answer, Target};
 use raft_actor::{HostBuilder, Metrics, RaftAdmin, RaftHandle, StateMachine};
 
 use crate::failure::{BoxError, Failure};

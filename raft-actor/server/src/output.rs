@@ -84,7 +84,7 @@ struct LineQueue {
 /// is logged, for example `info` or `warn,raft_actor=debug`. Without it, `default_filter` applies.
 ///
 /// If the program has installed a panic hook, that is still called, except for the panics that a node [catches and
-/// answers](raft_actor::extension::is_panic_for_hook).
+/// answers](raft_actor::internal::is_panic_for_hook).
 ///
 /// # Panics
 /// If the program already has a logger.
@@ -102,7 +102,7 @@ fn log_panics(lines: LineSender) {
     let own_hook = take_own_hook();
     std::panic::set_hook(Box::new(move |panic| {
         lines.push_line(panic_message(panic));
-        if !raft_actor::extension::is_panic_for_hook() {
+        if !raft_actor::internal::is_panic_for_hook() {
             return;
         }
         let may_be_last = own_hook.is_some() || cfg!(panic = "abort");

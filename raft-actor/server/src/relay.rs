@@ -156,7 +156,7 @@ impl RestartQueue {
 #[cfg(test)]
 mod tests {
     use raft_actor::Write;
-    use raft_actor::test_counter::Counter;
+    use raft_actor::internal::test_counter::Counter;
 
     use super::*;
     use crate::service::NodePlace;

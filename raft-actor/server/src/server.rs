@@ -165,7 +165,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     ///
     /// With `--tokens`, `GET` and `HEAD` need the role `read`, and all other methods `write`; see [`roles`](Self::roles).
     ///
-    /// `web::Json` refuses a body of more than 2 MiB. For larger bodies, use `raft_actor::web::support::JsonReader`, which limits texts and
+    /// `web::Json` refuses a body of more than 2 MiB. For larger bodies, use `raft_actor::web::JsonReader`, which limits texts and
     /// lists while it parses.
     ///
     /// The writes of requests that arrive together share one fsync, because each HTTP thread wakes the node only after its other ready
@@ -377,8 +377,8 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// - A command is shown as it is stored, with the fields that this build would skip, and also if this build cannot decode it.
     /// - The library's own entries, such as configurations, are left out.
     /// - A command of a shard holds a batch of calls, messages or timers. Each is shown as `{"type":"account","key":"ada","command":..}`.
-    /// - Binary data is shown as `{"$utf8":"text"}` or `{"$hex":"00ff"}`. The API docs of `raft_actor::remote::to_json` list the other
-    ///   values that JSON lacks.
+    /// - Binary data is shown as `{"$utf8":"text"}` or `{"$hex":"00ff"}`. So is a 128-bit number. `Some(None)` is `{"$some":1}`, a float that
+    ///   is not finite is `"NaN"`, `"inf"` or `"-inf"`, and a key of a map that is no text is its JSON as a text, such as `"[1,2]"`.
     ///
     /// Notes go to standard error, for example that a snapshot has replaced earlier entries. The exit code is 2 for a wrong directory or
     /// group, and 1 if entries had to be skipped.

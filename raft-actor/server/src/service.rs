@@ -10,8 +10,8 @@ use actix_web::dev::Extensions;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, Result};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use raft_actor::internal::web::{AdminRoute, Answer};
 use raft_actor::recovery::StoredCommand;
-use raft_actor::web::support::{AdminRoute, Answer};
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
 use tokio::sync::watch;
 
@@ -23,7 +23,7 @@ pub(crate) type StartFuture = BoxFuture<'static, Result<StartedNode, Failure>>;
 /// Starts a node with the application's types.
 pub(crate) type Launch = dyn Fn(HostBuilder, NodePlace) -> StartFuture + Send + Sync;
 
-pub(crate) type OwnRoute = (&'static str, raft_actor::web::support::Methods, fn(HttpRequest, Payload) -> Answer);
+pub(crate) type OwnRoute = (&'static str, raft_actor::internal::web::Methods, fn(HttpRequest, Payload) -> Answer);
 
 /// A kind of service: one group, or entities. The rest of the server does not know which one it runs.
 pub(crate) trait Service: Sync {

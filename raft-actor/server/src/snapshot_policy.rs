@@ -1,7 +1,7 @@
 //! When the nodes take snapshots.
 
 use raft_actor::HostBuilder;
-use raft_actor::extension::mark_snapshot_every_as_default;
+use raft_actor::internal::mark_snapshot_every_as_default;
 
 /// How many times as large as the last snapshot the log grows before the next one (dissertation 5.1.3).
 const EXPANSION: u32 = 4;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::DiskFaultCounts;
+use raft_actor::internal::sim_disk::DiskFaultCounts;
 
 use super::event_loop::{Engine, Node, SYNC, node_index};
 use super::faults::NetworkFaultRates;

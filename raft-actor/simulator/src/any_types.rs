@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use raft_actor::handle::PendingRead;
-use raft_actor::log_storage::disk::Disk;
+use raft_actor::internal::disk::Disk;
 use raft_actor::{
     GroupError, GroupId, GroupOptions, HostBuilder, LogIndex, NodeId, QueryContext, RaftAdmin, RaftHandle, RaftHost,
     StartError, StateMachine, WriteError,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_actor::QueryContext;
-use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::{LogIndex, NodeId};
+use raft_actor::internal::clock::TimeSource as _;
 
 use super::any_types::{AnyRequest, RequestInfo};
 use super::client_sessions::SessionCommand;

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::log_storage::disk::Disk;
+use raft_actor::internal::disk::Disk;
 use raft_actor::{Settings, StateMachine};
 
 use super::any_types::TypedWorkload;

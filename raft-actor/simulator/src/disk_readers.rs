@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use raft_actor::consensus::{Configuration, GroupId, HardState, LogIndex, LogPosition, NodeId};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use super::checker::{Disks, DurableData, StoredEntry};
 use super::durable::{DiskFormatError, DurableReader, DurableState, PayloadKind, RecordLocation, SnapshotReader};

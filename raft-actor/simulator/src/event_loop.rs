@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
 use raft_actor::envelope::Envelope;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::{Hello, Refusal};
 
 use super::active_faults::{ActiveFaults, ServerFaults};

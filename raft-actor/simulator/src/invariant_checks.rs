@@ -16,7 +16,7 @@ use std::time::Duration;
 use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use raft_actor::envelope::Envelope;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use serde::Serialize;
 
 use super::checker::{Checker, RareSituationCounts, Verdict, Violation};

@@ -20,22 +20,10 @@
 //! | how an operator grows a cluster, replaces disks and restores backups | `lifecycle` |
 //! | how a server is recovered after the majority was lost | `lost_majority` |
 //! | what must hold after the faults | `recovery_check`, `idle_recovery`, `leader_stability_check`, `latency_check` |
-//! | what must hold at every event | `invariant_checks`, which calls [`checker`], [`oracle`] and [`replay`] |
+//! | what must hold at every event | `invariant_checks`, which calls `checker`, `oracle` and `replay` |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
-
-pub mod checker;
-#[doc(hidden)]
-pub mod disk_changes;
-pub mod durable;
-pub mod history;
-pub mod linearizable;
-pub mod oracle;
-pub mod programs;
-pub mod remote_clients;
-pub mod replay;
-pub mod trace;
 
 mod active_faults;
 mod any_types;
@@ -43,13 +31,16 @@ mod applications;
 mod bandwidth;
 mod bit_rot;
 mod builds;
+mod checker;
 mod client_behaviour;
 mod client_sessions;
 mod clients;
 mod clock_faults;
 mod cluster;
 mod delayed_election_messages;
+mod disk_changes;
 mod disk_readers;
+mod durable;
 mod event_listener;
 mod event_loop;
 mod event_queue;
@@ -57,19 +48,27 @@ mod fault_injection;
 mod faults;
 mod group_lifecycle;
 mod handshakes;
+mod history;
 mod idle_recovery;
+#[doc(hidden)]
+pub mod internal;
 mod invariant_checks;
 mod latency_check;
 mod leader_stability_check;
 mod lifecycle;
+mod linearizable;
 mod lost_majority;
 mod membership_changes;
 mod message_delivery;
 mod message_interception;
 mod network;
 mod observed_machine;
+mod oracle;
+mod programs;
 mod recovery_check;
-pub mod responses;
+mod remote_clients;
+mod replay;
+mod responses;
 mod script;
 mod script_measurements;
 mod script_requests;
@@ -82,6 +81,7 @@ mod small_disks;
 mod stable_hash;
 mod stuck_connections;
 mod task_set;
+mod trace;
 mod virtual_time;
 mod voter_replacement_check;
 mod whole_run;
@@ -96,7 +96,7 @@ pub use faults::{Fault, FaultFamily, FaultKind, FaultTally, Faults, UnknownFault
 pub use invariant_checks::ObservedState;
 pub use lifecycle::LifecycleEvent;
 pub use message_interception::InterceptAction;
-pub use raft_actor::log_storage::sim_disk::{DiskFaultCounts, KeepUnsynced};
+pub use raft_actor::internal::sim_disk::{DiskFaultCounts, KeepUnsynced};
 pub use script::Sim;
 pub use script_requests::ScriptRequestId;
 pub use seeded_rng::SimRng;

@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Role};
-use raft_actor::recovery::{RecoveryError, recover_on};
+use raft_actor::internal::recovery::recover_on;
+use raft_actor::recovery::RecoveryError;
 use raft_actor::transport::Refusal;
 
 use super::bit_rot::FlippedBits;

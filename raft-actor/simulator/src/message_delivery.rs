@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
 use super::delayed_election_messages::is_about_an_election;
 use super::event_loop::{Engine, Event};

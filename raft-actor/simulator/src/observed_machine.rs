@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use raft_actor::consensus::{LogIndex, LogPosition};
 use raft_actor::extension::Hooks;
-use raft_actor::log_storage::disk::Disk;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::disk::Disk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::state_machine::{InitialState, decode_command};
 use raft_actor::{ApplyContext, OnDisk, QueryContext, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};

@@ -24,7 +24,7 @@ mod tests;
 
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RequestKind {
+pub(crate) enum RequestKind {
     /// A write: a command for the state machine.
     Write,
     /// A linearizable read.
@@ -35,7 +35,7 @@ pub enum RequestKind {
 
 /// The outcome that a client is told. Answers are represented by hashes; equal answers have equal hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReportedOutcome {
+pub(crate) enum ReportedOutcome {
     /// The request was answered.
     Done {
         /// For a write, its index in the log. For a read, the index of the last command in the state that answered it,
@@ -52,7 +52,7 @@ pub enum ReportedOutcome {
 
 /// A command in the log that a member has applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AppliedCommand {
+pub(crate) struct AppliedCommand {
     /// The unique number of the client's request that contained the command.
     pub request: u64,
     /// The position of the command in the log.
@@ -80,7 +80,7 @@ struct Request {
 /// Checks what clients are told. Call each method at the moment of the event that it describes. The first error is
 /// final.
 #[derive(Debug, Default)]
-pub struct Oracle {
+pub(crate) struct Oracle {
     requests: BTreeMap<u64, Request>,
     /// The encoded commands of alarms and applications, by the numbers that they were given.
     unrequested: BTreeMap<u64, Vec<u8>>,
@@ -116,7 +116,7 @@ impl Oracle {
     ///
     /// # Panics
     /// If an earlier request had the same number.
-    pub fn called(&mut self, request: u64, at_us: u64, kind: RequestKind) {
+    pub(crate) fn called(&mut self, request: u64, at_us: u64, kind: RequestKind) {
         let floor = match kind {
             RequestKind::Write | RequestKind::Read => self.seen,
             RequestKind::LocalRead(node) => self.seen_locally.get(&node).copied().unwrap_or(LogIndex::ZERO),
@@ -155,7 +155,7 @@ impl Oracle {
     }
 
     /// Records that a node was started. Its state may be older than before.
-    pub fn started(&mut self, node: NodeId) {
+    pub(crate) fn started(&mut self, node: NodeId) {
         self.seen_locally.remove(&node);
     }
 
@@ -164,7 +164,7 @@ impl Oracle {
     /// # Errors
     /// If the request was never sent, was reported as failed, or was applied before. Also if another member has applied
     /// a different command there, applied it to a different state, or got a different response.
-    pub fn applied(
+    pub(crate) fn applied(
         &mut self,
         node: NodeId,
         after: LogIndex,
@@ -233,7 +233,7 @@ impl Oracle {
     /// # Errors
     /// If another member got a different time, or the time is less than that of an earlier command, or has advanced
     /// more than real time.
-    pub fn record_apply_time(&mut self, node: NodeId, index: LogIndex, time: Duration) -> Verdict {
+    pub(crate) fn record_apply_time(&mut self, node: NodeId, index: LogIndex, time: Duration) -> Verdict {
         let known = *self.times.entry(index).or_insert(time);
         ensure!(
             "one_time",
@@ -252,7 +252,7 @@ impl Oracle {
     }
 
     /// Returns the time that state machines got with the command at `index`, or zero if it is not known.
-    pub fn time_at(&self, index: LogIndex) -> Duration {
+    pub(crate) fn time_at(&self, index: LogIndex) -> Duration {
         self.times.get(&index).copied().unwrap_or_default()
     }
 
@@ -261,7 +261,7 @@ impl Oracle {
     ///
     /// # Errors
     /// If another member got a different version, or the version is less than that of an earlier command.
-    pub fn record_apply_version(&mut self, node: NodeId, index: LogIndex, version: u32) -> Verdict {
+    pub(crate) fn record_apply_version(&mut self, node: NodeId, index: LogIndex, version: u32) -> Verdict {
         if index > self.versions_through {
             self.versions_through = index;
             if version > self.version_at(index) {
@@ -308,7 +308,7 @@ impl Oracle {
     }
 
     /// Returns the version that state machines got with the command at `index`.
-    pub fn version_at(&self, index: LogIndex) -> u32 {
+    pub(crate) fn version_at(&self, index: LogIndex) -> u32 {
         self.versions.range(..=index).next_back().map_or(0, |(_, version)| *version)
     }
 
@@ -319,7 +319,7 @@ impl Oracle {
     ///
     /// # Panics
     /// If the request was never sent, or already has an outcome.
-    pub fn returned(&mut self, request: u64, at_us: u64, fate: ReportedOutcome) -> Verdict {
+    pub(crate) fn returned(&mut self, request: u64, at_us: u64, fate: ReportedOutcome) -> Verdict {
         let asked = self.requests.get_mut(&request).expect("a request is sent before it ends");
         if let (Some(first @ ReportedOutcome::Done { .. }), RequestKind::Write) = (asked.fate, asked.kind) {
             // In a session, a client may send a write again after it was answered. It must get the same answer again.
@@ -376,7 +376,7 @@ impl Oracle {
     ///
     /// # Errors
     /// If a member has applied the request.
-    pub fn check_not_applied(&self, request: u64) -> Verdict {
+    pub(crate) fn check_not_applied(&self, request: u64) -> Verdict {
         let Some(asked) = self.requests.get(&request) else { return Ok(()) };
         let place = asked.place.unwrap_or_default();
         let who = DisplayRequest(request, asked);
@@ -394,7 +394,7 @@ impl Oracle {
     /// # Errors
     /// If a node's last command is not the last one in the log. That node has then lost commands that were acknowledged
     /// or visible to clients.
-    pub fn finish(&self, states: impl IntoIterator<Item = (NodeId, LogIndex)>) -> Verdict {
+    pub(crate) fn finish(&self, states: impl IntoIterator<Item = (NodeId, LogIndex)>) -> Verdict {
         let end = self.end();
         for (node, state) in states {
             ensure!(
@@ -411,7 +411,7 @@ impl Oracle {
     /// command is in the committed log of that node. All other commands are lost, although they may have been answered.
     /// Requests that have failed may take effect after all, because the node may have stored them. No request may be in
     /// progress.
-    pub fn begin_new_history(&mut self, is_kept: impl Fn(LogPosition) -> bool) {
+    pub(crate) fn begin_new_history(&mut self, is_kept: impl Fn(LogPosition) -> bool) {
         self.log.retain(|_, applied| is_kept(applied.position));
         let end = self.end();
         self.times.split_off(&end.next());
@@ -429,12 +429,12 @@ impl Oracle {
     }
 
     /// Returns the last command that any member has applied.
-    pub fn end(&self) -> LogIndex {
+    pub(crate) fn end(&self) -> LogIndex {
         self.log.last_key_value().map_or(LogIndex::ZERO, |(index, _)| *index)
     }
 
     /// Returns the commands after `index` in order.
-    pub fn commands_after(&self, index: LogIndex) -> impl Iterator<Item = &AppliedCommand> {
+    pub(crate) fn commands_after(&self, index: LogIndex) -> impl Iterator<Item = &AppliedCommand> {
         self.log.range(index.next()..).map(|(_, applied)| applied)
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use raft_actor::backup::BackupStream;
 use raft_actor::consensus::{Configuration, GroupId, LogIndex, NodeId, Term};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{ApplyContext, HostBuilder, RaftHost, StartError, StateMachine, StopReason};
 use serde::{Deserialize, Serialize};
 
@@ -148,7 +148,8 @@ impl World {
 
     /// Returns what a server's calendar shows.
     pub fn calendar(&self, node: NodeId) -> std::time::SystemTime {
-        std::time::UNIX_EPOCH + raft_actor::clock::TimeSource::calendar_since_1970(&*self.engine.node(node).clock)
+        std::time::UNIX_EPOCH
+            + raft_actor::internal::clock::TimeSource::calendar_since_1970(&*self.engine.node(node).clock)
     }
 
     /// Runs a task in a server's process. It is dropped when that ends.

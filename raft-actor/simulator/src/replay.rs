@@ -24,7 +24,7 @@ mod tests;
 
 /// Applies the log that the [`Oracle`] has recorded to a separate state machine.
 #[derive(Debug)]
-pub struct ReplayChecker<S: StateMachine> {
+pub(crate) struct ReplayChecker<S: StateMachine> {
     fresh: MachineFactory<S>,
     machine: S,
     /// The last command that was applied.
@@ -61,10 +61,6 @@ pub(super) fn hash_of_answer(answer: &impl Serialize) -> Option<u64> {
 impl<S: StateMachine> ReplayChecker<S> {
     /// Creates a replay on state machines that `fresh` returns. If a new state machine already has a state, for example
     /// from a disk, the log cannot be applied from the beginning, and nothing is checked.
-    pub fn new(fresh: fn() -> S) -> Self {
-        Self::with_factory(MachineFactory::InMemory(fresh))
-    }
-
     pub(super) fn with_factory(fresh: MachineFactory<S>) -> Self {
         let machine = fresh.create_empty();
         let is_possible = machine.durable_through().is_none_or(|index| index == LogIndex::ZERO);
@@ -82,7 +78,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     }
 
     /// Records a client's request.
-    pub fn called(&mut self, request: u64, what: &Request<S::Command, S::Query>) {
+    pub(crate) fn called(&mut self, request: u64, what: &Request<S::Command, S::Query>) {
         let encoded = match what {
             Request::Write(command) => encode(command).map(Request::Write),
             Request::Read(query) => encode(query).map(Request::Read),
@@ -110,7 +106,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     ///
     /// # Errors
     /// If a response differs from that of the servers.
-    pub fn follow(&mut self, oracle: &Oracle, words: &RecentResponses) -> Verdict {
+    pub(crate) fn follow(&mut self, oracle: &Oracle, words: &RecentResponses) -> Verdict {
         if !self.is_possible {
             return Ok(());
         }
@@ -139,7 +135,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     /// # Errors
     /// If the replay's state machine gives another answer in that state. If the replay has already passed that state,
     /// [`finish`](Self::finish) reports the error instead.
-    pub fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
+    pub(crate) fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
         self.answered_with_context(request, (index, QueryContext::default()), answer)
     }
 
@@ -182,7 +178,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     }
 
     /// Records that a request got no answer. If it may still happen, its content is kept.
-    pub fn unanswered(&mut self, request: u64, may_still_happen: bool) {
+    pub(crate) fn unanswered(&mut self, request: u64, may_still_happen: bool) {
         if !may_still_happen {
             self.asked.remove(&request);
         }
@@ -193,7 +189,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     ///
     /// # Errors
     /// If an answer or a state differs.
-    pub fn finish(&self, oracle: &Oracle, states: &StateHashes) -> Verdict {
+    pub(crate) fn finish(&self, oracle: &Oracle, states: &StateHashes) -> Verdict {
         let last = self.late.last_key_value().map(|(last, _)| *last);
         let Some(last) = last.max(states.last_key_value().map(|(last, _)| *last)) else { return Ok(()) };
         if !self.is_possible {
@@ -287,5 +283,5 @@ fn encode(value: &impl Serialize) -> Option<Vec<u8>> {
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    raft_actor::remote::decode(bytes).ok()
+    raft_actor::internal::remote::decode(bytes).ok()
 }

@@ -22,7 +22,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 
 /// The latest responses, encoded. Each is from the first member that applied the command.
 #[derive(Debug, Default)]
-pub struct RecentResponses {
+pub(crate) struct RecentResponses {
     said: BTreeMap<LogIndex, (NodeId, Vec<u8>)>,
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::envelope::Envelope;
-use raft_actor::log_storage::sim_disk::{DiskFaultCounts, KeepUnsynced};
+use raft_actor::internal::sim_disk::{DiskFaultCounts, KeepUnsynced};
 use raft_actor::remote::Sequence;
 use raft_actor::transport::Refusal;
 use raft_actor::{DesiredMembership, GroupId, NodeId, StateMachine, Status};

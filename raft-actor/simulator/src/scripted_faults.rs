@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::{DiskFaultCounts, KeepUnsynced};
+use raft_actor::internal::sim_disk::{DiskFaultCounts, KeepUnsynced};
 
 use super::event_loop::{Engine, SYNC, node_index};
 use super::faults::FaultKind;

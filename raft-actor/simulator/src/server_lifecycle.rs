@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use raft_actor::clock::Clock;
 use raft_actor::consensus::NodeId;
+use raft_actor::internal::clock::Clock;
 use raft_actor::log_storage::LogError;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{Placement, RaftHost, StartError, StopReason};

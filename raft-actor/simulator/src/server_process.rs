@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use raft_actor::consensus::GroupId;
 use raft_actor::events::Events;
-use raft_actor::log_storage::disk::Disk;
+use raft_actor::internal::disk::Disk;
 use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHost, StartError, StopReason};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::{AbortHandle, spawn_local};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_actor::Settings;
 use raft_actor::consensus::{DiskSpace, NodeId};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use super::checker::Violation;
 use super::disk_readers::WAL_DIRECTORY;

@@ -11,7 +11,8 @@ use std::io::Write;
 
 use raft_actor::consensus::notation::{self, TracedMemberState};
 use raft_actor::consensus::{Effect, GroupId, LogIndex, LogPosition, NodeId, Time};
-use raft_actor::envelope::{Body, Envelope, SnapshotReply};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::{Body, SnapshotReply};
 
 use super::stable_hash::StableHasher;
 
@@ -19,7 +20,7 @@ mod event_hash;
 
 /// An event in the trace of a simulation.
 #[derive(Debug, Clone)]
-pub enum Event {
+pub(crate) enum Event {
     /// The core of a member has emitted an effect.
     Effect {
         /// The member's state before the step.
@@ -65,7 +66,7 @@ pub enum Event {
 
 /// What happened to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeliveryStage {
+pub(crate) enum DeliveryStage {
     /// The message was sent.
     Leaves,
     /// The message has arrived.
@@ -75,7 +76,7 @@ pub enum DeliveryStage {
 }
 
 /// Records the events of a simulation: hashes all of them, and keeps the latest ones.
-pub struct Trace {
+pub(crate) struct Trace {
     hash: StableHasher,
     events: u64,
     kept_max: usize,
@@ -96,7 +97,7 @@ impl fmt::Debug for Trace {
 
 impl Trace {
     /// Creates a trace that keeps the last `kept_max` events.
-    pub fn with_capacity(kept_max: usize) -> Self {
+    pub(crate) fn with_capacity(kept_max: usize) -> Self {
         let hash = StableHasher::default();
         let group = GroupId::new(0);
         Self { hash, events: 0, kept_max, group, kept: VecDeque::new(), out: None }
@@ -104,32 +105,27 @@ impl Trace {
 
     /// Assigns the next events to this Raft group. Their lines in the trace name the group, unless it is the first
     /// group.
-    pub fn set_group(&mut self, group: GroupId) {
+    pub(crate) fn set_group(&mut self, group: GroupId) {
         self.group = group;
     }
 
     /// Writes the line of each event to `out` from now on. Write errors are ignored.
-    pub fn write_to(&mut self, out: Box<dyn Write + Send>) {
+    pub(crate) fn write_to(&mut self, out: Box<dyn Write + Send>) {
         self.out = Some(out);
     }
 
-    /// Returns the number of events.
-    pub fn events(&self) -> u64 {
-        self.events
-    }
-
     /// Returns a hash of all events so far and their order.
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.hash.finish()
     }
 
     /// Returns the lines of the latest events, oldest first.
-    pub fn latest(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn latest(&self) -> impl Iterator<Item = String> {
         self.kept.iter().filter_map(|(at, group, event)| format_event(*at, *group, event))
     }
 
     /// Records a step of a member; see [`Event::Effect`] and [`Event::Commits`].
-    pub fn step(&mut self, at: Time, before: TracedMemberState, after: TracedMemberState, effects: &[Effect]) {
+    pub(crate) fn step(&mut self, at: Time, before: TracedMemberState, after: TracedMemberState, effects: &[Effect]) {
         let mut from = (after.commit != before.commit).then_some(before.commit);
         for effect in effects {
             match effect {
@@ -165,7 +161,7 @@ impl Trace {
     }
 
     /// Records that a message was sent, has arrived or was lost.
-    pub fn record_message(&mut self, at: Time, how: DeliveryStage, envelope: &Envelope) {
+    pub(crate) fn record_message(&mut self, at: Time, how: DeliveryStage, envelope: &Envelope) {
         self.count_event(at);
         let how_number = match how {
             DeliveryStage::Leaves => 1,
@@ -178,7 +174,7 @@ impl Trace {
     }
 
     /// Records that a state machine has applied a command. `response` is a hash of the response.
-    pub fn record_apply(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
+    pub(crate) fn record_apply(&mut self, at: Time, node: NodeId, position: LogPosition, response: u64) {
         self.count_event(at);
         self.hash.write_u64(node.get());
         event_hash::hash_position(&mut self.hash, position);
@@ -187,7 +183,7 @@ impl Trace {
     }
 
     /// Records any other event; see [`Event::Note`].
-    pub fn note(&mut self, at: Time, node: Option<NodeId>, what: &'static str, number: u64) {
+    pub(crate) fn note(&mut self, at: Time, node: Option<NodeId>, what: &'static str, number: u64) {
         self.count_event(at);
         self.hash.write(what.as_bytes());
         event_hash::hash_numbers(&mut self.hash, [node.map_or(0, NodeId::get), number]);
@@ -224,7 +220,7 @@ fn format_event(at: Time, group: GroupId, event: &Event) -> Option<String> {
 }
 
 /// Formats an event as a line of the trace. Returns `None` for events that are not shown.
-pub fn line(at: Time, event: &Event) -> Option<String> {
+pub(crate) fn line(at: Time, event: &Event) -> Option<String> {
     let what = match event {
         Event::Effect { before, after, effect } => notation::effect(before, after, effect)?,
         Event::Commits { after, from } => notation::commit(after, *from),

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
-use raft_actor::clock::{SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
+use raft_actor::internal::clock::{SimulatedWork, TimeSource};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_actor::consensus::{Configuration, Effect, Message, NodeId, Raft, Term, Time};
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
 use super::checker::{Verdict, Violation};
 

@@ -18,7 +18,7 @@
 //! **Progress.** By the note, some member runs each call: an older one if the note counts one, and otherwise the leader. If those get
 //! another build before they apply the call, all members halt at the same entry. They notice that, and keep the outcome of their own code.
 
-use raft_actor::extension::Rollback;
+use raft_actor::internal::Rollback;
 use raft_actor::state_machine::MachineStart;
 use raft_actor::{ApplyContext, revision};
 

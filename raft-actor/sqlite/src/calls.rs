@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use raft_actor::Bytes;
-use raft_actor::remote::Malformed;
+use raft_actor::internal::remote::Malformed;
 use rusqlite::{Connection, Result, ffi};
 
 use crate::connection::{GuardedConnection, RESULT_BYTES_MAX};
@@ -148,7 +148,7 @@ impl Functions {
             json: self.json,
         };
         // The framework logs the panics of a supervised program. Any program survives a panic after its transaction has ended.
-        let returned = raft_actor::extension::contain_panic(|| function.call(&mut transaction, arguments));
+        let returned = raft_actor::internal::contain_panic(|| function.call(&mut transaction, arguments));
         let misses_schema = transaction.has_misfit.load(Relaxed);
         if misses_schema {
             connection.hooks.lock().details.cause = Some(Cause::FunctionMissesSchema);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use raft_actor::extension::Rollback;
+use raft_actor::internal::Rollback;
 use raft_actor::revision;
 use raft_actor::state_machine::{DamageReporter, MachineStart, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use raft_actor::extension::{hash_table_within, nest};
+use raft_actor::internal::remote::{decode_answer, encode_answer};
+use raft_actor::internal::{hash_table_within, nest};
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_actor::remote::{decode_answer, encode_answer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

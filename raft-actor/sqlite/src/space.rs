@@ -242,7 +242,7 @@ impl Scratch {
 /// A disk that does not tell its free space counts as unlimited.
 #[cfg(unix)]
 fn free_bytes(directory: &Path) -> u64 {
-    use raft_actor::log_storage::disk::{Disk, RealDisk};
+    use raft_actor::internal::disk::{Disk, RealDisk};
     RealDisk.free_bytes(directory).ok().flatten().unwrap_or(u64::MAX)
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use raft_actor::Bytes;
-use raft_actor::extension::nested;
+use raft_actor::internal::nested;
 use rusqlite::types::ValueRef;
 use rusqlite::{Result, ffi};
 use serde::{Deserialize, Serialize};

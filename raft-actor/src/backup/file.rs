@@ -79,6 +79,7 @@ impl BackupFile {
     ///
     /// # Errors
     /// As for [`open`](Self::open).
+    #[doc(hidden)]
     pub fn open_on(
         disk: &dyn Disk,
         path: &Path,

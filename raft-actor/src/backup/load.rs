@@ -14,7 +14,7 @@ use crate::state_machine::{Sessions, load_any_schema};
 ///
 /// ```
 /// use raft_actor::backup::{load, save};
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # let place = tempfile::tempdir()?;
 /// # let file = place.path().join("monday.backup");
 ///

@@ -8,9 +8,11 @@
 //! the same from a terminal.
 //!
 //! ```
-//! use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
+//! use raft_actor::backup::{BackupFile, NewCluster, restore};
+//! use raft_actor::backup::BackupWriter;
 //! use raft_actor::{RaftHost, transport::LocalNetwork};
-//! # use raft_actor::{LocalCluster, test_counter::Counter};
+//! # use raft_actor::LocalCluster;
+//! # use raft_actor::internal::test_counter::Counter;
 //! # #[actix_rt::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let place = tempfile::tempdir()?;
@@ -46,24 +48,23 @@
 //! | `load` | the state in a backup, as the program's own type |
 //! | `restore` | the data directory of a new cluster |
 
-mod end_check;
+pub(crate) mod end_check;
 mod error;
 mod file;
 mod file_slice;
 mod format;
 mod from_state;
 mod load;
-mod restore;
+pub(crate) mod restore;
 mod stream;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub use end_check::BackupEndCheck;
 pub use error::{BackupError, TakeBackupError};
 pub use file::{BackupFile, BackupInfo};
 pub use from_state::{save, write_from_state};
 pub use load::load;
-pub use restore::{NewCluster, RestoreReport, restore, restore_on};
+pub use restore::{NewCluster, RestoreReport, restore};
 pub use stream::{Backup, BackupStream};
 pub use writer::BackupWriter;

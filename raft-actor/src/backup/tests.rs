@@ -1,5 +1,6 @@
 //! Tests backup files on a simulated disk.
 
+use crate::internal::backup::restore_on;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;

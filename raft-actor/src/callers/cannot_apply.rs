@@ -11,13 +11,13 @@ use crate::remedy::Remedy;
 /// The entry at which a member has stopped serving, and why. The member still votes and stores the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
-pub struct UndecodableEntry {
+pub struct Fault {
     /// The index of the entry.
     pub index: LogIndex,
     /// The error of the decoder. For other causes, what has happened and what to do.
     pub reason: Arc<str>,
     /// The kind of the problem.
-    pub cause: CannotApplyCause,
+    pub cause: FaultCause,
     #[serde(skip)]
     pub(crate) remedy: Option<Remedy>,
 }
@@ -26,7 +26,7 @@ pub struct UndecodableEntry {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub enum CannotApplyCause {
+pub enum FaultCause {
     /// Its build cannot decode a committed entry.
     Undecodable,
     /// It has replayed its log to another state than it had before.
@@ -41,13 +41,14 @@ pub enum CannotApplyCause {
     AwaitsSnapshot,
 }
 
-impl UndecodableEntry {
+impl Fault {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         self.remedy
     }
 
-    pub(crate) fn new(cause: CannotApplyCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
+    pub(crate) fn new(cause: FaultCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
         Self { index, reason: reason.into(), cause, remedy: None }
     }
 
@@ -57,13 +58,13 @@ impl UndecodableEntry {
             "a handler has panicked at entry {index}, so this node serves nothing, and only votes and stores the log. Its standard error \
              has the panic. Start it with a corrected build; see docs/guide/STATE_MACHINES.md#supervision"
         );
-        Self::new(CannotApplyCause::Panicked, index, reason)
+        Self::new(FaultCause::Panicked, index, reason)
     }
 
     /// Returns what has happened and what to do, in whole sentences.
     pub(crate) fn explanation(&self) -> Arc<str> {
         let Self { index, reason, cause, .. } = self;
-        if *cause != CannotApplyCause::Undecodable {
+        if *cause != FaultCause::Undecodable {
             return Arc::clone(reason);
         }
         Arc::from(format!(

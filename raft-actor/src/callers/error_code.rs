@@ -11,7 +11,7 @@ macro_rules! error_codes {
         /// names, so a client reads the field as text:
         ///
         /// ```
-        /// use raft_actor::extension::ErrorCode;
+        /// use raft_actor::internal::ErrorCode;
         ///
         /// assert_eq!(ErrorCode::from_name("no_leader"), Some(ErrorCode::NoLeader));
         /// assert_eq!(ErrorCode::from_name("sold_out"), None);

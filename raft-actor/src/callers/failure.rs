@@ -68,7 +68,7 @@ pub(crate) enum Failure {
         /// The limit in bytes.
         bytes_max: u64,
     },
-    /// This node serves nothing; see [`UndecodableEntry`](super::UndecodableEntry).
+    /// This node serves nothing; see [`Fault`](super::Fault).
     CannotApply { index: LogIndex, reason: std::sync::Arc<str>, maybe_applied: bool },
     /// The state machine's `query` panicked on this query.
     QueryPanicked,

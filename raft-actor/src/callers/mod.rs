@@ -26,7 +26,7 @@ mod transfer_error;
 mod unreadable;
 mod waiting;
 
-pub use cannot_apply::{CannotApplyCause, UndecodableEntry};
+pub use cannot_apply::{Fault, FaultCause};
 pub use error::{ReadError, WriteError};
 pub use error_code::ErrorCode;
 pub use membership_error::MembershipError;

@@ -71,6 +71,7 @@ pub enum StopReason {
 
 impl StopReason {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::ApplyPanicked { .. } => Some(Remedy::DropFatalEntry),

@@ -19,7 +19,7 @@ use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
 pub(crate) mod delivery;
-pub mod engine;
+pub(crate) mod engine;
 mod follow;
 mod waiting_read;
 
@@ -50,7 +50,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///
     /// ```
     /// use raft_actor::prelude::*;
-    /// # use raft_actor::test_counter::Counter;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -186,7 +186,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///
     /// ```
     /// use raft_actor::RaftClient;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

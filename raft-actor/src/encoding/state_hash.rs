@@ -20,7 +20,7 @@ use super::{DEPTH_MAX, on_large_stack};
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
 const ASK_EVERY: u64 = 256;
 
-/// Binary data with a [nested value](crate::extension::nest) has these bytes, the value's [`hash_command`] (u64), and the encoded value.
+/// Binary data with a [nested value](crate::internal::nest) has these bytes, the value's [`hash_command`] (u64), and the encoded value.
 pub(crate) const NESTED: &[u8] = b"\xc1value";
 
 pub(crate) fn split_nested(data: &[u8]) -> Option<(u64, &[u8])> {

@@ -16,7 +16,8 @@ use super::{Event, EventKind};
 ///
 /// ```
 /// use raft_actor::events::EventKind;
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -32,7 +32,7 @@ use raft_actor_core::notation;
 use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Role, Term, Time};
 use serde::{Serialize, Serializer};
 
-mod from_core_step;
+pub(crate) mod from_core_step;
 mod listener;
 mod publisher;
 
@@ -40,9 +40,6 @@ mod publisher;
 mod tests;
 
 pub(crate) use from_core_step::StateBeforeStep;
-#[cfg(feature = "explore")]
-#[doc(hidden)]
-pub use from_core_step::of_step;
 pub use listener::Events;
 pub use raft_actor_core::MessageSummary;
 

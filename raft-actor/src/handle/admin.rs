@@ -130,7 +130,8 @@ impl NodeChannels {
 ///
 /// ```
 /// use raft_actor::RaftAdmin;
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -222,7 +223,8 @@ impl RaftAdmin {
     /// [`change_membership`](Self::change_membership). Never waits.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -277,7 +279,8 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::events::EventKind;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -340,7 +343,8 @@ impl RaftAdmin {
     /// ```
     /// use std::time::Duration;
     /// use raft_actor::DesiredMembership;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let mut cluster = LocalCluster::<Counter>::start(3).await?;
@@ -369,7 +373,8 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::{DesiredMembership, MembershipError};
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -417,7 +422,8 @@ impl RaftAdmin {
     /// The errors of a linearizable read.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -473,7 +479,8 @@ impl RaftAdmin {
     /// See [`TakeSnapshotError`]. The log then stays as it is.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -508,7 +515,8 @@ impl RaftAdmin {
     ///
     /// ```
     /// use raft_actor::NodeId;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

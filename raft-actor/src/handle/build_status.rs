@@ -43,6 +43,7 @@ pub struct BuildStatus {
 
 impl BuildStatus {
     /// Returns what the text [`not_ready`](Self::not_ready) advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         self.remedy
     }

@@ -103,7 +103,8 @@ impl<S: StateMachine> RaftHandle<S> {
     ///
     /// ```
     /// use raft_actor::WriteError;
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -24,6 +24,7 @@ pub struct Conflict {
 
 impl Conflict {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         Some(if self.reason == ConflictReason::OtherName { Remedy::CorrectClusterName } else { Remedy::Join })
     }

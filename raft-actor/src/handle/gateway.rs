@@ -50,7 +50,7 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 ///
 /// ```compile_fail,E0308
 /// use raft_actor::{Gateway, Write};
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 /// async fn add(counter: actix::Addr<Gateway<Counter>>) {
 ///     let _ = counter.send(Write("not a number")).await;
 /// }
@@ -61,7 +61,7 @@ const MAILBOX_CAPACITY: usize = 1 << 20;
 ///
 /// ```
 /// use raft_actor::{Gateway, Write, WriteError};
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 /// async fn add(counter: actix::Addr<Gateway<Counter>>) -> Result<u64, WriteError> {
 ///     counter.send(Write(5)).await.expect("the gateway runs as long as the node")
 /// }
@@ -182,7 +182,8 @@ impl<S: StateMachine> Handler<FinishCalls> for Gateway<S> {
 ///
 /// ```
 /// use raft_actor::Write;
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -198,7 +199,8 @@ pub struct Write<S: StateMachine>(pub S::Command);
 ///
 /// ```
 /// use raft_actor::Read;
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

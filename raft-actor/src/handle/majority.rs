@@ -68,7 +68,8 @@ impl RaftAdmin {
     /// If stopping the node is not safe, or not known to be.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -34,7 +34,7 @@ mod responder;
 mod session;
 mod shared_status;
 mod slowness;
-mod state_check;
+pub(crate) mod state_check;
 mod status;
 mod status_report;
 mod status_watch;
@@ -48,8 +48,8 @@ pub(crate) use web::NeedsWriteOnce;
 mod tests;
 
 pub use crate::callers::{
-    CannotApplyCause, MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError,
-    UndecodableEntry, WriteError,
+    Fault, FaultCause, MembershipError, QueueLimits, ReadError, StopReason, TakeSnapshotError, TransferError,
+    WriteError,
 };
 pub use crate::latency::{Latencies, Latency};
 pub use crate::metrics::Metrics;
@@ -67,9 +67,6 @@ pub use raft_handle::{PendingRead, PendingWrite, PendingWrites, RaftHandle};
 pub use repair::{RepairError, RepairOptions, Repaired};
 pub use session::{Session, SessionWrite};
 pub use slowness::{SlowPart, Slowness};
-#[cfg(feature = "explore")]
-#[doc(hidden)]
-pub use state_check::explored as explored_checks;
 pub use state_check::{FirstDifference, NotCompared, StateCheck, StateCheckError};
 pub use status::{JoiningNode, MembershipStatus, PeerStatus, Status, UncountedMember, UncountedReason};
 pub use status_report::StatusReport;

@@ -35,7 +35,8 @@ use crate::state_machine::{StateMachine, WriteRequests};
 ///
 /// # Example
 /// ```
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -203,7 +204,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// bytes, or if the sequence is 0.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let cluster = LocalCluster::<Counter>::start(3).await?;
@@ -224,7 +226,8 @@ impl<S: StateMachine> RaftHandle<S> {
     /// than `sequence`.
     ///
     /// ```
-    /// # use raft_actor::{LocalCluster, test_counter::Counter};
+    /// # use raft_actor::LocalCluster;
+    /// # use raft_actor::internal::test_counter::Counter;
     /// use raft_actor::remote::Sequence;
     /// # #[actix_rt::main]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {

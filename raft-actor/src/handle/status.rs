@@ -8,8 +8,8 @@ use raft_actor_core::{Configuration, DiskSpace, Log, LogIndex, LogPosition, Node
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use super::Fault;
 use super::Slowness;
-use super::UndecodableEntry;
 use crate::clock::millis;
 
 /// Maximum length of [`Status::log_terms`].
@@ -47,7 +47,7 @@ pub struct Status {
     pub damaged: bool,
     /// Why this node serves nothing, if it does not: its build cannot decode an entry, or its state is wrong. Such a node still
     /// votes and stores the log, but it does not lead. See [RECOVERY](crate::manual::operate::recovery).
-    pub cannot_apply: Option<UndecodableEntry>,
+    pub cannot_apply: Option<Fault>,
     /// Whether this node was removed from the group, as far as it knows. A node that was away learns this from other members
     /// within a few seconds.
     pub was_removed: bool,
@@ -248,8 +248,8 @@ impl Status {
     }
 
     /// Returns why this node serves nothing, if that is because its state differs from that of most voters.
-    pub(crate) fn divergence(&self) -> Option<&UndecodableEntry> {
-        self.cannot_apply.as_ref().filter(|entry| entry.cause == super::CannotApplyCause::Diverged)
+    pub(crate) fn divergence(&self) -> Option<&Fault> {
+        self.cannot_apply.as_ref().filter(|entry| entry.cause == super::FaultCause::Diverged)
     }
 
     /// Returns the voters and the learners that the cluster has when the change in progress is complete. Without such a change,

@@ -13,7 +13,8 @@ use super::{Status, StatusReader, StopReason};
 /// Waits for changes of a node's status. It skips a status that was replaced before the caller looked.
 ///
 /// ```
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -26,7 +26,7 @@ pub(crate) struct NeedsWriteOnce;
 /// ```
 /// use actix_web::{HttpResponse, Responder, web};
 /// use raft_actor::{RaftHandle, WriteError};
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 ///
 /// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> Result<impl Responder, WriteError> {
 ///     let value = raft.write(*amount).await?;

@@ -5,7 +5,7 @@
 //! applies them to this host itself, until it belongs to a founding. [`remembered_disks`] says how long a disk is known.
 
 #[cfg(feature = "explore")]
-pub(super) mod explored;
+pub(crate) mod explored;
 mod founding;
 mod founding_progress;
 mod other_disks;

@@ -114,12 +114,14 @@ impl Default for HostBuilder {
 impl HostBuilder {
     /// Lets a recovered group continue above this index, instead of one that follows from the clock. The checks of the
     /// simulator need memory for each index.
+    #[doc(hidden)]
     pub fn index_after_recovery(mut self, index: Option<LogIndex>) -> Self {
         self.index_after_recovery = index;
         self
     }
 
     /// Gives the host this number in place of the hash of its executable, so that a simulation can have several builds.
+    #[doc(hidden)]
     pub fn executable(mut self, number: u64) -> Self {
         self.executable = Some(number);
         self
@@ -266,18 +268,21 @@ impl HostBuilder {
     }
 
     /// Sets the disk that contains the [directory](HostBuilder::data_dir). Default: the machine's file system.
+    #[doc(hidden)]
     pub fn disk(mut self, disk: Arc<dyn Disk>) -> Self {
         self.disk = disk;
         self
     }
 
     /// Sets the clock of the host. Default: the machine's clock.
+    #[doc(hidden)]
     pub fn clock(mut self, clock: Clock) -> Self {
         self.clock = Some(clock);
         self
     }
 
     /// Sets an observer of every step of the protocol. Default: none.
+    #[doc(hidden)]
     pub fn observer(mut self, observer: Arc<dyn Observer>) -> Self {
         self.observer = Some(observer);
         self

@@ -57,6 +57,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// [`GroupError::HostStopped`].
+    #[doc(hidden)]
     pub async fn extend(&self, listener: Arc<dyn ExtensionListener>) -> Result<Arc<HostExtension>, GroupError> {
         let host = self.shared.hold.host.clone();
         let defaults = &self.shared.defaults;
@@ -94,7 +95,7 @@ impl HostExtension {
     /// Requests to this group go to the [listener](ExtensionListener::on_request) of the other host's extension.
     pub const HOST: GroupId = GroupId::new(u64::MAX >> 1);
 
-    /// Sends requests to a group's member on any host, as a [remote client](crate::remote) does. That host has to be this one, or to
+    /// Sends requests to a group's member on any host, as a [remote client](crate::internal::remote) does. That host has to be this one, or to
     /// share a group with it. Unlike those of a remote client, the requests may arrive twice or out of order.
     pub fn send(&self, to: NodeId, group: GroupId, forward: Forward) {
         let from = self.inbound.gate.hello().node;

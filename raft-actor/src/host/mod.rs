@@ -26,7 +26,7 @@
 //! | `purge` | erases deleted data from the files of all hosts |
 
 mod actor;
-mod admission;
+pub(crate) mod admission;
 mod any_machine;
 mod assemble;
 mod build_options;
@@ -34,7 +34,7 @@ mod builder;
 mod cluster_conflicts;
 mod connect;
 mod date_options;
-mod extension;
+pub(crate) mod extension;
 mod forgotten_peers;
 mod group_error;
 mod group_lifecycle;
@@ -58,7 +58,7 @@ mod raft_host;
 mod reconcile_group;
 mod rejoin;
 mod restored_state;
-mod salvage;
+pub(crate) mod salvage;
 mod start;
 mod start_decision;
 mod start_error;
@@ -68,19 +68,14 @@ mod threads;
 
 pub use crate::busy_poll::busy_poll;
 pub use crate::handle::disk_check::DiskCheckError;
-#[cfg(feature = "explore")]
-#[doc(hidden)]
-pub use admission::explored::ExploredGate;
 pub use builder::HostBuilder;
 #[cfg(test)]
 pub(crate) use cluster_conflicts::ClusterConflicts;
-pub use extension::{ExtensionListener, HostExtension};
 pub use group_error::GroupError;
 pub use group_options::GroupOptions;
 pub(crate) use member_options::{MemberOptions, member_option_setters};
 pub(crate) use open_storage::GROUP;
 pub use raft_host::RaftHost;
-pub use salvage::SalvagedState;
 pub use start_error::StartError;
 pub use thread_placement::Placement;
 pub use threads::NodeThread;

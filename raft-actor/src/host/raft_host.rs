@@ -41,7 +41,7 @@ use crate::state_machine::StateMachine;
 /// ```
 /// use raft_actor::transport::LocalNetwork;
 /// use raft_actor::{GroupOptions, RaftHost};
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let network = LocalNetwork::default();

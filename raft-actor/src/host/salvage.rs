@@ -16,7 +16,8 @@ use futures_util::future::{BoxFuture, Either, select};
 use raft_actor_core::{Entries, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, SnapshotMeta};
 
 use super::any_machine::{AnyMachine, erase};
-use super::{GroupError, HostExtension, RaftHost, StartError};
+use super::extension::HostExtension;
+use super::{GroupError, RaftHost, StartError};
 use crate::clock::Clock;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;

@@ -123,7 +123,7 @@ pub enum StartError {
         /// The entry that the log contains at that index.
         in_log: LogPosition,
     },
-    /// The node has given [evidence](crate::recovery::write_evidence) for the recovery of another member.
+    /// The node has given evidence for the recovery of another member.
     #[error(
         "{path} is this node's evidence for dropping a fatal entry, and the node must not run while it may be used. With \
          one group: once another member is recovered, let this node join with an empty directory. With several groups or \
@@ -154,6 +154,7 @@ pub enum StartError {
 
 impl StartError {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Log(error) => error.remedy(),

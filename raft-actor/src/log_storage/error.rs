@@ -113,6 +113,7 @@ pub enum LogError {
 
 impl LogError {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Foreign { .. } => Some(Remedy::CheckDirectory),

@@ -20,14 +20,14 @@ mod cache;
 pub mod contract;
 mod counters;
 pub(crate) mod directory;
-pub mod disk;
+pub(crate) mod disk;
 mod error;
-mod identity;
+pub(crate) mod identity;
 pub(crate) mod machine_space;
 mod memory;
 mod reclaim_space;
 mod sealed_file;
-pub mod sim_disk;
+pub(crate) mod sim_disk;
 pub(crate) mod tombstone;
 mod wal;
 
@@ -38,10 +38,10 @@ pub(crate) use actor::{
 pub(crate) use cache::LogCache;
 pub(crate) use counters::LogCounters;
 pub use counters::LogCounts;
-pub use directory::DataDirectory;
+pub(crate) use directory::DataDirectory;
 pub use error::LogError;
 pub(crate) use error::{io_error, is_out_of_space_error};
-pub use identity::Identity;
+pub(crate) use identity::Identity;
 pub use memory::MemoryLog;
 pub(crate) use sealed_file::{SealedFile, seal_header};
 pub(crate) use wal::{

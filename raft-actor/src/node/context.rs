@@ -24,7 +24,7 @@ use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
 use crate::envelope::repair::RepairMessage;
 use crate::envelope::{Body, Carried, CompactMessage, Envelope, PeerMessage};
-use crate::handle::{StopReason, UndecodableEntry, WriteBatch};
+use crate::handle::{Fault, StopReason, WriteBatch};
 use crate::state_machine::Applied;
 
 /// The view that a part has of its member. It can read the core, queue work, and send messages.
@@ -104,7 +104,7 @@ pub(super) enum Order {
     /// Replace the log through this entry by a snapshot.
     CompactThrough(LogIndex),
     /// Give the operator this text in place of the earlier one for the refused replay.
-    Advise(Box<UndecodableEntry>),
+    Advise(Box<Fault>),
     /// Let the other parts see this.
     SetBuildCondition(Box<BuildCondition>),
     /// Fetch this snapshot. `None` ends the wait for an earlier offer.

@@ -15,7 +15,7 @@ use super::parts::{Part, RoleChange};
 use super::requests::proposals::{self, OwnEntry};
 use super::snapshot_fetch::FetchProgress;
 use crate::envelope::repair::{MemberForRepair, RepairMessage, RepairStep, StepOutcome};
-use crate::handle::{CannotApplyCause, RepairCall, StopReason};
+use crate::handle::{FaultCause, RepairCall, StopReason};
 use crate::revision;
 use crate::state_machine::StateMachineActor;
 use crate::state_machine::guard::GuardOrder;
@@ -107,7 +107,7 @@ impl Repairs {
             is_held_back: self.is_held_back,
             // A member that cannot apply the log does not campaign, so it still names a leader that was lost long ago.
             has_leader: cx.has_contact_with_leader(),
-            awaits_repair: service.fault_of(CannotApplyCause::AwaitsRepair).is_some(),
+            awaits_repair: service.fault_of(FaultCause::AwaitsRepair).is_some(),
             is_outvoted: service.has_diverged(),
             halt: service.describe_halt(),
             stranded: self.stranded.list(cx),
@@ -125,7 +125,7 @@ impl Repairs {
             return StepOutcome::Pending;
         }
         if fetch.awaits_snapshot
-            && let Some(entry) = cx.service().fault_of(CannotApplyCause::AwaitsRepair)
+            && let Some(entry) = cx.service().fault_of(FaultCause::AwaitsRepair)
         {
             cx.order(Order::EndFetch);
             apply.pause_for_snapshot();
@@ -144,7 +144,7 @@ impl Repairs {
     }
 
     fn resume_if_diverged(&self, cx: &PartContext<'_>) {
-        if let Some(entry) = cx.service().fault_of(CannotApplyCause::Diverged) {
+        if let Some(entry) = cx.service().fault_of(FaultCause::Diverged) {
             self.machine.do_send(GuardOrder::Resume(entry.index));
         }
     }

@@ -13,7 +13,7 @@ use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use crate::envelope::{Carried, Standing};
 use crate::executable::{Executable, PeerExecutables};
-use crate::handle::CannotApplyCause;
+use crate::handle::FaultCause;
 use crate::state_machine::guard::{RecentDigests, RefusedReplay, WayOn};
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
@@ -112,7 +112,7 @@ impl ReplayAdvice {
     }
 
     fn is_needed(&self, cx: &PartContext<'_>) -> bool {
-        self.refused.is_some() && cx.service().fault_of(CannotApplyCause::ReplayDiffers).is_some()
+        self.refused.is_some() && cx.service().fault_of(FaultCause::ReplayDiffers).is_some()
     }
 
     pub(super) fn run(&mut self, cx: &PartContext<'_>) {

@@ -79,7 +79,7 @@ pub(crate) struct MemberStart {
     /// Whether the member starts with a blank log, to found its group if all founders agree.
     pub(crate) may_found: bool,
     /// Why the member must not serve from its start.
-    pub(crate) cannot_apply: Option<crate::handle::UndecodableEntry>,
+    pub(crate) cannot_apply: Option<crate::handle::Fault>,
     pub(crate) state: StateAtStart,
     pub(crate) builds: super::BuildSetup,
     /// The newest version of commands that this member agrees to.

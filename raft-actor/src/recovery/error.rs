@@ -110,7 +110,7 @@ const OTHER_WAYS: &str = "Start all members with a build that can apply the entr
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CutRefusal {
-    /// The evidence of other members is needed; see [`write_evidence`](super::write_evidence).
+    /// The evidence of other members is needed; see `raftctl recover --fatal-entry`.
     #[error(
         "entry {index} can be dropped only if no member has applied it, and the evidence of these nodes is missing: {}",
         nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")

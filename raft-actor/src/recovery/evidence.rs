@@ -79,7 +79,7 @@ impl SealedFile for Evidence {
 }
 
 /// Writes a small file into the data directory of a stopped member, and returns its path. The file shows how far the
-/// member has ever applied its log. [`recover_past_fatal_entry`](super::recover_past_fatal_entry) needs a copy of it.
+/// member has ever applied its log. [`recover_past_fatal_entry`](crate::internal::recovery::recover_past_fatal_entry) needs a copy of it.
 /// `entry` is the index that [`CutRefusal::EvidenceMissing`] names.
 ///
 /// **The node does not start while the file is there**, so that the copies stay true. To give up the recovery, delete

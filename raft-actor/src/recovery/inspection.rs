@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 use crate::transport::{ClusterIncarnationId, DirectoryId};
 
-/// What the data directory of a node holds; see [`inspect`](super::inspect).
+/// What the data directory of a node holds; see [`inspect`](crate::internal::recovery::inspect).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Inspection {

@@ -20,30 +20,24 @@
 //! | `directory_copy` | the copy of the data directory |
 //! | `identity` | the identity of a cluster that begins anew |
 
-mod directory_contents;
+pub(crate) mod directory_contents;
 mod directory_copy;
 mod error;
-mod evidence;
+pub(crate) mod evidence;
 mod fatal_entry;
 pub(crate) mod identity;
-mod inspection;
+pub(crate) mod inspection;
 mod kept_range;
 mod plan;
-mod recover;
+pub(crate) mod recover;
 mod stored_log;
 #[cfg(test)]
 mod tests;
-mod unproven_entry;
-mod without_proof;
+pub(crate) mod unproven_entry;
+pub(crate) mod without_proof;
 
-pub use directory_contents::{inspect, inspect_on};
 pub use error::{CutRefusal, RecoveryError};
-pub use evidence::write_evidence;
-pub use inspection::{
-    InspectedDamage, InspectedGroup, InspectedIdentity, InspectedSegment, InspectedSnapshot, Inspection,
-};
+pub use inspection::InspectedDamage;
 pub use plan::{FatalEntry, GroupRecovery, RecoveryReport};
-pub use recover::{plan, plan_past_fatal_entry, recover, recover_copying, recover_on, recover_past_fatal_entry};
+pub use recover::{plan, recover, recover_copying};
 pub use stored_log::{StoredCommand, StoredLog};
-pub use unproven_entry::UnprovenEntry;
-pub use without_proof::{DroppedEntries, drop_without_proof, plan_without_proof};

@@ -43,7 +43,7 @@ pub struct RecoveryReport {
     pub fatal_entry: Option<FatalEntry>,
 }
 
-/// An entry at which a state machine has failed; see [`recover_past_fatal_entry`](super::recover_past_fatal_entry).
+/// An entry at which a state machine has failed; see `raftctl recover --fatal-entry`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FatalEntry {

@@ -119,7 +119,7 @@ pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<Recover
 /// Like [`recover_copying`], for a node that has stopped at a *fatal entry*: a committed command at which the state
 /// machine fails on every member. The recovery drops that entry and all later ones, and keeps every acknowledged write.
 ///
-/// `evidence` has the copies of the files that [`write_evidence`](super::write_evidence) has written on the other
+/// `evidence` has the copies of the files that [`write_evidence`](crate::internal::recovery::write_evidence) has written on the other
 /// members. Call this without any to learn which are needed. The other members join with empty directories afterwards.
 /// A member need not have reached the entry to give evidence.
 ///
@@ -135,7 +135,7 @@ pub fn recover_copying(path: impl AsRef<Path>, names: &[&str]) -> Result<Recover
 /// - If the disk of a member is lost, or its log is damaged, nothing shows what that member has acknowledged.
 /// - On a host with several groups or with entities, a recovery would lose writes of the other groups.
 ///
-/// [`drop_without_proof`](super::drop_without_proof) is for these cases.
+/// [`drop_without_proof`](crate::internal::recovery::drop_without_proof) is for these cases.
 ///
 /// # Errors
 /// [`RecoveryError::Cut`] unless it is certain that no member has ever applied the entry. Otherwise as for [`recover`].

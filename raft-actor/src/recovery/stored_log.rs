@@ -75,7 +75,7 @@ pub struct StoredCommand {
 }
 
 impl StoredCommand {
-    /// Returns the command as one line of JSON, in the form of [`remote::to_json`](crate::remote::to_json).
+    /// Returns the command as one line of JSON, as the command `log` of a service prints it.
     pub fn to_json(&self) -> String {
         to_json(&self.bytes, &|_, data| Some(to_json(crate::encoding::split_nested(data)?.1, &|_, _| None)))
     }

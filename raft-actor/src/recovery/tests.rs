@@ -1,5 +1,8 @@
 //! Tests on a simulated disk that crashes.
 
+use crate::internal::recovery::{
+    DroppedEntries, InspectedGroup, InspectedSegment, UnprovenEntry, inspect, inspect_on, recover_on,
+};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -24,11 +24,11 @@ use super::evidence::{Evidence, GROUP, Progress, disks};
 use super::kept_range::GroupRecoveryOutcome;
 use crate::log_storage::{Identity, SalvagedGroup};
 
-/// The entry that an operator [drops without a proof](super::drop_without_proof).
+/// The entry that an operator [drops without a proof](crate::internal::recovery::drop_without_proof).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UnprovenEntry {
-    /// The index of the entry. A start names it, and so does [`inspect`](super::inspect).
+    /// The index of the entry. A start names it, and so does [`inspect`](crate::internal::recovery::inspect).
     pub index: LogIndex,
     /// The group of the entry. It is needed only if several groups have not finished an entry with this index.
     pub group: Option<GroupId>,

@@ -15,7 +15,8 @@ use super::evidence::{Evidence, GROUP};
 use super::plan::{Cut, RecoveryPlan};
 use super::recover::{open, open_to_read, recover_at, remove_if_present};
 use super::unproven_entry::Case;
-use super::{CutRefusal, RecoveryError, RecoveryReport, UnprovenEntry};
+use super::unproven_entry::UnprovenEntry;
+use super::{CutRefusal, RecoveryError, RecoveryReport};
 use crate::log_storage::directory::evidence_file;
 use crate::log_storage::disk::{Disk, HostDisk, ReadOnlyDisk};
 use crate::log_storage::{Identity, KeptGroup, LogStorage, SealedFile, TOMBSTONE, Wal, WalOptions, io_error, rewrite};
@@ -64,14 +65,14 @@ pub fn plan_without_proof(
     Ok(DroppedEntries::of_recovery(plan.report()))
 }
 
-/// Like [`recover_past_fatal_entry`](super::recover_past_fatal_entry), if nothing proves that no member has applied the entry, as after an
+/// Like [`recover_past_fatal_entry`](crate::internal::recovery::recover_past_fatal_entry), if nothing proves that no member has applied the entry, as after an
 /// abort or an endless loop. **The dropped entries may have been acknowledged.**
 ///
 /// The entry and all later ones of its group are lost. A host with one group is recovered. A host with several groups is not, and its other
 /// groups stay as they are. Call this on every member of the entry's group then, and start them as before.
 /// In that case, the call is refused if the group's members have changed after the entry.
 ///
-/// The node's next start and [`inspect`](super::inspect) name the unfinished entry. If the host has applied more than about 250 entries a
+/// The node's next start and [`inspect`](crate::internal::recovery::inspect) name the unfinished entry. If the host has applied more than about 250 entries a
 /// second, or applies them inline, they may name it only after one more start has reached it.
 ///
 /// # Errors

@@ -27,7 +27,7 @@ pub use api::backlog::OutboxReport;
 pub use api::blocking_runtime::BlockingRuntime;
 pub use api::digest::Digest;
 pub use api::initial_state::InitialState;
-pub use api::key_table::KeyLimits;
+pub(crate) use api::key_table::KeyLimits;
 pub use api::machine::{StateMachine, decode_command};
 pub use api::on_disk::{
     DamageReporter, MachineError, MachineStart, OnDisk, Preamble, PreambleOutcome, Records, SpaceNeeds, StateOwner,
@@ -39,7 +39,7 @@ pub use api::round_trip::assert_survives_snapshot;
 pub use api::snapshot::Snapshot;
 pub use api::topics::ChangedTopics;
 pub use api::view::View;
-pub use formats::snapshots::{SnapshotError, SnapshotId};
+pub use formats::snapshots::SnapshotError;
 
 pub(crate) use actor::duty::ReplayOtherBuild;
 pub(crate) use actor::machine_actor::{

@@ -428,8 +428,7 @@ async fn undecodable_committed_command_is_never_skipped() {
     bench.apply(4, &["d"]);
     let (applied, stopped) = bench.take_messages().await;
     assert_eq!(applied, [1]);
-    let [StateMachineStopped::Halted(crate::callers::UndecodableEntry { index, reason: error, .. })] = &stopped[..]
-    else {
+    let [StateMachineStopped::Halted(crate::callers::Fault { index, reason: error, .. })] = &stopped[..] else {
         panic!("{stopped:?}")
     };
     assert_eq!(index.get(), 2);

@@ -51,6 +51,7 @@ impl ClientNotice {
 
 impl ClientRequest {
     /// Sends a notice about this request to its client.
+    #[doc(hidden)]
     pub fn notify(&self, notice: fn(u64) -> ClientNotice) {
         (self.replies)(notice(self.forward.id).to_reply());
     }

@@ -448,6 +448,7 @@ pub enum Refusal {
 
 impl Refusal {
     /// Returns what the text advises, if a program may have an option for that.
+    #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Cluster { .. } => Some(Remedy::CorrectClusterName),

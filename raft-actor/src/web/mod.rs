@@ -56,13 +56,13 @@ mod route_table;
 mod snapshot;
 mod status;
 mod stop_signal;
-pub mod support;
+pub(crate) mod support;
 mod targets;
 mod transfer;
 
 pub use crate::Metrics;
 use bad_request::BadRequest;
-use json::JsonReader;
+pub use json::{JsonError, JsonReader};
 pub use not_ready::explained;
 pub use page::{PageOptions, allow_cross_origin, page};
 pub use request_checks::{is_foreign_page, precondition};
@@ -80,7 +80,8 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// ```
 /// use actix_web::{App, test};
 /// use raft_actor::web::admin_routes;
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

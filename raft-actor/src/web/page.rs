@@ -32,7 +32,8 @@ const HEAD: &str = "<meta charset=\"utf-8\">";
 /// ```
 /// use actix_web::{App, test};
 /// use raft_actor::web::{PageOptions, admin_routes, page};
-/// # use raft_actor::{LocalCluster, test_counter::Counter};
+/// # use raft_actor::LocalCluster;
+/// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;

@@ -8,7 +8,6 @@ use actix_web::{HttpMessage, HttpRequest, HttpResponse, Result, web};
 
 pub use super::groups::describe_group;
 pub use super::health::membership_fault;
-pub use super::json::{JsonError, JsonReader};
 pub use super::membership::MembershipChange;
 pub use super::request_checks::retry_header;
 pub use super::route_table::{AdminRoute, Answer, Methods, add_route};

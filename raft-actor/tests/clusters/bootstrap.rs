@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftHandle, Settings, StartError};
 

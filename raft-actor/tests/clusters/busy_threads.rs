@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use raft_actor::clock::Clock;
 use raft_actor::consensus::{Effect, Input, LeaderInput, Raft, Time};
-use raft_actor::envelope::{Body, Envelope};
-use raft_actor::observer::Observer;
-use raft_actor::test_counter::Counter;
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::observer::Observer;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupId, GroupOptions, RaftHost, Settings};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{HostBuilder, Placement, RaftHost, WriteError};
@@ -467,5 +467,5 @@ fn timers_fire_and_freeing_commands_pass_while_the_disk_is_low() {
 
 /// Lets virtual time pass.
 async fn sleep(duration: Duration) {
-    raft_actor::clock::Clock::start().sleep(duration).await;
+    raft_actor::internal::clock::Clock::start().sleep(duration).await;
 }

@@ -18,9 +18,9 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::future::join_all;
 use raft_actor::Placement;
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{LocalCluster, QueueLimits, Settings, WriteError};
 
 /// The new leader's log is shorter. It may take a long time until it reaches the indexes of the lost entries, so the

@@ -1,7 +1,7 @@
 //! The events that a listener receives from a running cluster.
 
 use raft_actor::events::{Event, EventKind, Events, MessageSummary};
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{DesiredMembership, LocalCluster, Role};
 
 /// Waits for the first event for which `pick` returns a value, and returns that value.

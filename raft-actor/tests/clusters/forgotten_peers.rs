@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_actor::envelope::Envelope;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, NodeId, RaftHandle, RaftHost};
 use tokio::time::sleep;

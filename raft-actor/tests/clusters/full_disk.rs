@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use raft_actor::consensus::DiskSpace;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftHost, WriteError};
 

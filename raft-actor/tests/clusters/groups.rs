@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 
 use raft_actor::internal::founded_by_majority;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
     ApplyContext, DesiredMembership, GroupError, GroupId, GroupOptions, LeaseReadSettings, LeaseReadsChange,

@@ -9,9 +9,9 @@ use std::task::Waker;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{HostBuilder, Placement, RaftHost};

@@ -5,8 +5,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use raft_actor::clock::Clock;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, Bytes, LocalCluster, RaftHandle, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{LocalCluster, NodeId, RaftHandle, TransferError};
 
 /// Writes through `raft`, one command after another, until `stop` is set. Every write has to succeed. Returns the

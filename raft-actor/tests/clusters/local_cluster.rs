@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{BecameLeader, LocalCluster, RaftHost, ReadError, Role, StopReason, WriteError};
 

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::LogError;
-use raft_actor::test_counter::Counter;
 use raft_actor::{LocalCluster, NodeId, StartError, StopReason};
 
 use crate::support::LONG_TIMEOUT;

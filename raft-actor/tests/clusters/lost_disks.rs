@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::internal::founded_by_majority;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Role, StartError, StopReason};
 use raft_test_support::wait::wait_until;
@@ -188,7 +188,7 @@ async fn host_with_installed_snapshot_remembers_disks_after_restart() {
     }
 
     let known_disks = || {
-        let directory = raft_actor::log_storage::DataDirectory::open(place.path().join("2")).expect("it is free");
+        let directory = raft_actor::internal::DataDirectory::open(place.path().join("2")).expect("it is free");
         directory.identity().expect("the host has run").peers.clone()
     };
     let before = known_disks();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{
     DesiredMembership, InvalidMembership, LocalCluster, MembershipError, NodeId, RaftAdmin, RaftHandle, ReadError,
     Role, Settings, Status, TransferError, WriteError,

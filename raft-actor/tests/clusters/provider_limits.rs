@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::Message;
-use raft_actor::clock::Clock;
 use raft_actor::collections::RetryTime;
+use raft_actor::internal::clock::Clock;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use serde::{Deserialize, Serialize};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use raft_actor::clock::Clock;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::sim_disk::SimDisk;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
-use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupError, GroupOptions, RaftHandle, RaftHost, Role};
 use raft_test_support::wait::wait_until;

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use futures_util::{StreamExt, TryStreamExt};
+use raft_actor::internal::remote;
 use raft_actor::messages::HandlesCommand;
 use raft_actor::prelude::*;
-use raft_actor::{GroupId, WriteError, remote};
+use raft_actor::{GroupId, WriteError};
 use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;

@@ -1,6 +1,6 @@
 //! After a host has stopped, its directory and its address are free.
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{NodeThread, Placement};
 

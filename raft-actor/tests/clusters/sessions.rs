@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raft_actor::clock::Clock;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};

@@ -5,8 +5,8 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use actix_rt::task::yield_now;
 use futures_util::future::join_all;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup, Wal, WalOptions};
-use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupId, GroupOptions, NodeThread, Placement, RaftHost};
 use tokio::sync::oneshot;

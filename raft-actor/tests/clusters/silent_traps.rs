@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use raft_actor::Placement;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::nested::Tell;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use raft_actor::consensus::Entries;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::{GroupWrite, LogError, LogReader, LogStorage, MemoryLog, RecoveredGroup};
-use raft_actor::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupId, LogIndex, RaftHost, Settings};
 

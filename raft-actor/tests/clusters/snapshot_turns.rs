@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, RaftHandle, Snapshot, StateMachine};
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use raft_actor::handle::NotCompared;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{
     ApplyContext, BlockingRuntime, DesiredMembership, Digest, LocalCluster, NodeId, RaftClient, StateMachine,
 };

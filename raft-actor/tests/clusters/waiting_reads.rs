@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
-use raft_actor::clock::Clock;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError, Role};
 use tokio::sync::mpsc;

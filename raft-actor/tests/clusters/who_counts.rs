@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::handle::UncountedReason;
 use raft_actor::internal::founded_by_majority;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{DesiredMembership, GroupOptions, NodeId, RaftHandle, RaftHost};
 use raft_test_support::wait::wait_until;
@@ -294,7 +294,7 @@ fn forty_groups_add_a_new_disk_by_themselves() {
 /// Cuts host 1 off as soon as the observed member of group 7 has got an entry from a leader.
 struct CutsDuringReplay(LocalNetwork, OnceLock<()>);
 
-impl raft_actor::observer::Observer for CutsDuringReplay {
+impl raft_actor::internal::observer::Observer for CutsDuringReplay {
     fn before(&self, _: raft_actor::GroupId, _: &Raft, _: &Input) {}
 
     fn after(&self, group: raft_actor::GroupId, raft: &Raft, _: &[Effect]) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
+use raft_actor::handle::{FaultCause, RepairError, RepairOptions};
 use raft_actor::{DesiredMembership, LocalCluster, RaftClient, ReadError, WriteError};
 use raft_test_support::wait::{eventually_async, wait_until};
 
@@ -69,7 +69,7 @@ async fn changed_rule_after_a_crash_serves_nothing_and_the_old_build_finds_its_d
     let files = data.state_files(1);
     let new = data.builder().snapshot_every(2).log_tail(0).start(Till::<5>::default).await.expect("starts");
     for raft in new.running() {
-        let reason = refusal(raft, CannotApplyCause::ReplayDiffers).await.reason;
+        let reason = refusal(raft, FaultCause::ReplayDiffers).await.reason;
         assert!(
             reason.contains("the replay of entries 1 to ") && reason.contains("Start the earlier build"),
             "{reason}"
@@ -122,8 +122,8 @@ async fn rule_that_panics_at_an_old_command_serves_nothing_after_a_crash() {
     let data = crashed().await;
     let new = data.start::<Greedy>().await;
     for raft in new.running() {
-        let reason = refusal(raft, CannotApplyCause::ReplayDiffers).await.reason;
-        assert_eq!(refusal(raft, CannotApplyCause::ReplayDiffers).await.remedy(), None);
+        let reason = refusal(raft, FaultCause::ReplayDiffers).await.reason;
+        assert_eq!(refusal(raft, FaultCause::ReplayDiffers).await.remedy(), None);
         assert!(
             reason.contains("apply has panicked: the fee") && reason.contains("Start the earlier build"),
             "{reason}"
@@ -142,7 +142,7 @@ async fn member_that_was_down_learns_from_the_others_that_its_build_changes_resu
     assert_eq!(pay_ten(&old).await, 990);
     let data = data.crash_after_check(old).await;
     let new = data.builder().strict().start(Till::<5>::default).await.expect("starts");
-    refusal(new.node(3), CannotApplyCause::Diverged).await;
+    refusal(new.node(3), FaultCause::Diverged).await;
     new.shutdown().await;
 
     let old = data.builder().strict().start(Till::<1>::default).await.expect("starts");
@@ -154,9 +154,9 @@ async fn member_that_was_down_learns_from_the_others_that_its_build_changes_resu
 async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
     let data = crashed().await;
     let wrong_name = data.builder().accept_replay("12345678").start(Till::<5>::default).await.expect("starts");
-    let reason = refusal(wrong_name.node(1), CannotApplyCause::ReplayDiffers).await.reason;
-    let remedy = refusal(wrong_name.node(1), CannotApplyCause::ReplayDiffers).await.remedy();
-    assert_eq!(remedy, Some(raft_actor::extension::Remedy::AcceptReplay));
+    let reason = refusal(wrong_name.node(1), FaultCause::ReplayDiffers).await.reason;
+    let remedy = refusal(wrong_name.node(1), FaultCause::ReplayDiffers).await.remedy();
+    assert_eq!(remedy, Some(raft_actor::internal::Remedy::AcceptReplay));
     wrong_name.shutdown().await;
     let name = &reason.split_once("accept_replay to ").expect("the message names the build").1[..8];
 
@@ -193,5 +193,5 @@ async fn member_that_catches_up_past_old_checks_is_checked() {
     // Only the third member has a flaw.
     let till = move || Till::with_flaw(Arc::new(AtomicU64::new(started.fetch_add(1, Ordering::Relaxed) / 2)));
     let new = data.builder().strict().start(till).await.expect("starts");
-    refusal(new.node(3), CannotApplyCause::Diverged).await;
+    refusal(new.node(3), FaultCause::Diverged).await;
 }

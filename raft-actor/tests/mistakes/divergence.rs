@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions, Repaired};
+use raft_actor::handle::{FaultCause, RepairError, RepairOptions, Repaired};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError};
 use raft_test_support::wait::eventually_async;
@@ -50,7 +50,7 @@ async fn only_sums(cluster: &Cluster) -> Vec<u64> {
 async fn strict_member_in_the_minority_serves_nothing_but_votes_and_stores() {
     let data = Data::new();
     let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    let reason = refusal(cluster.node(1), CannotApplyCause::Diverged).await.reason;
+    let reason = refusal(cluster.node(1), FaultCause::Diverged).await.reason;
     assert!(reason.contains("raftctl repair --from 2"), "{reason}");
     // With a snapshot, the wrong state survives the restart.
     cluster.node(1).with_timeout(PATIENCE).snapshot().await.expect("its log must not grow for ever");
@@ -72,7 +72,7 @@ async fn strict_member_in_the_minority_serves_nothing_but_votes_and_stores() {
 async fn member_serves_again_when_a_check_agrees() {
     let data = Data::new();
     let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.restart(1).await.expect("starts");
     assert_eq!(only_sums(&cluster).await, [1_000; 3], "the replay makes no mistake");
 }
@@ -93,7 +93,7 @@ async fn all_serve_without_a_majority_and_in_a_program_that_is_not_strict() {
 async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge() {
     let data = Data::new();
     let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     let refused = repair(&cluster, 2, 1, false).await;
     assert!(matches!(refused, Err(RepairError::NeedsForce { .. })), "{refused:?}");
     assert!(matches!(repair(&cluster, 2, 9, true).await, Err(RepairError::Refused { .. })));
@@ -119,7 +119,7 @@ async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge(
 async fn record_that_cannot_be_read_fails_the_start() {
     let data = Data::new();
     let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(1).await;
     let record = data.of_node(1).join("snapshots/1/written-state-record.tmp");
     std::fs::remove_file(&record).expect("it exists");
@@ -171,7 +171,7 @@ async fn unfinished_record_holds_up_no_purge() {
 async fn forced_repair_replaces_the_majority_and_its_sessions() {
     let data = Data::new();
     let cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     let pay = async || cluster.node(2).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(5).await.expect("served");
     assert_eq!(pay().await, 1_005);
     repair(&cluster, 2, 1, true).await.expect("repaired");
@@ -206,7 +206,7 @@ async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_ch
 async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
     let data = Data::new();
     let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(3).await;
     let advice = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served").advice;
     assert!(advice.as_ref().is_some_and(|text| text.contains("[3]") && !text.contains("repair --from")), "{advice:?}");
@@ -218,7 +218,7 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
 async fn with_stranded_follower(data: &Data) -> Cluster {
     let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
     let mut cluster = diverged(data.builder().strict().settings(no_tail), [1, 0, 0]).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(2).await;
     assert_eq!(cluster.node(3).with_timeout(PATIENCE).apply_once(5).await.expect("served"), 1_005);
     let paid_at = cluster.node(3).status().last_log_index;

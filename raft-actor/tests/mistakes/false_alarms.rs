@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::prelude::Feed;
 use raft_actor::{ApplyContext, Digest, LocalCluster, Snapshot, StateMachine};
 use raft_test_support::wait::eventually_async;
@@ -295,7 +295,7 @@ async fn zero_in_place_of_none_is_found_after_a_crash() {
     let old = data.start::<Undecided>().await;
     pay_ten(&old).await;
     let data = data.crash_after_check(old).await;
-    refusal(data.start::<Closed>().await.node(1), CannotApplyCause::ReplayDiffers).await;
+    refusal(data.start::<Closed>().await.node(1), FaultCause::ReplayDiffers).await;
 }
 
 #[actix_rt::test]

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use actix::Message;
-use raft_actor::handle::{CannotApplyCause, RepairOptions};
+use raft_actor::handle::{FaultCause, RepairOptions};
 use raft_actor::prelude::*;
 use raft_actor::{ReadError, Role};
 use raft_test_support::wait::{eventually_async, wait_until};
@@ -105,7 +105,7 @@ async fn worker_of_a_halted_member_reports_waits_and_goes_on_after_a_repair() {
     wait_until(|| provider.calls() == [1]).await;
     one.call(Post(2)).await.expect("served");
     one.call(Poison).await.expect("served");
-    refusal(cluster.node(2), CannotApplyCause::Panicked).await;
+    refusal(cluster.node(2), FaultCause::Panicked).await;
 
     provider.answers.add_permits(1);
     let status = one.ask_until(AskOutbox::<u64>::default(), |status| status.pending == 1).await.expect("served");
@@ -121,7 +121,7 @@ async fn worker_that_starts_on_a_halted_member_ends_with_its_node() {
     let data = Data::new();
     let cluster = start_with_immune_leader(&data).await;
     cluster.node(1).with_timeout(PATIENCE).call(Poison).await.expect("served");
-    refusal(cluster.node(2), CannotApplyCause::Panicked).await;
+    refusal(cluster.node(2), FaultCause::Panicked).await;
     let (_provider, delivery) = Provider::serve(cluster.node(2));
     cluster.node(2).with_timeout(PATIENCE).call(Post(1)).await.expect("it is forwarded");
     cluster.node(2).shutdown().await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
+use raft_actor::handle::{FaultCause, RepairError, RepairOptions};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{
     ApplyContext, DesiredMembership, HostBuilder, NodeId, RaftAdmin, RaftClient, RaftHandle, RaftHost, Role,
@@ -80,7 +80,7 @@ impl Site {
         assert_eq!(site.sum(3).await, 100);
         let site = site.crash(Build::New).await;
         for id in [1, 2] {
-            site.await_refusal(id, CannotApplyCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
+            site.await_refusal(id, FaultCause::ReplayDiffers, "raftctl repair --from 3 --force").await;
         }
         assert_eq!(site.pay(3, 1).await, 195);
         site
@@ -90,7 +90,7 @@ impl Site {
         let names_others = async || self.admin(3).check_state().await.ok().filter(|check| check.diverged.len() == 2);
         eventually_async("the check prefers node 3", names_others).await;
         for id in [1, 2] {
-            self.await_refusal(id, CannotApplyCause::Diverged, "clients have seen another state").await;
+            self.await_refusal(id, FaultCause::Diverged, "clients have seen another state").await;
         }
         assert_eq!(self.sum(3).await, 195);
     }
@@ -186,7 +186,7 @@ impl Site {
     }
 
     /// Waits until the node serves nothing, with these words in its reason.
-    async fn await_refusal(&self, id: u64, cause: CannotApplyCause, words: &str) {
+    async fn await_refusal(&self, id: u64, cause: FaultCause, words: &str) {
         let has_words = async || {
             let entry = self.admin(id).status().cannot_apply.clone();
             entry.filter(|entry| entry.cause == cause && entry.reason.contains(words))
@@ -277,7 +277,7 @@ async fn followers_with_a_wrong_snapshot_do_not_outvote_the_leader_after_a_rollb
     let names_leader = async || site.admin(1).check_state().await.ok()?.advice.filter(|text| text.contains(advice));
     eventually_async("the check names the leader", names_leader).await;
     for id in [2, 3] {
-        site.await_refusal(id, CannotApplyCause::Diverged, "clients have seen another state").await;
+        site.await_refusal(id, FaultCause::Diverged, "clients have seen another state").await;
     }
     assert_eq!(site.sum(1).await, 1_100);
     assert!(site.admin(1).repair(2, RepairOptions::default()).await.is_err(), "the majority needs force");
@@ -291,7 +291,7 @@ async fn rollback_with_a_wrong_snapshot_is_checked_unasked() {
     site.admin(1).check_state().await.expect("served");
     site.admin(2).snapshot().await.expect("it is taken");
     site.run(2, Build::Old).await;
-    site.await_refusal(2, CannotApplyCause::Diverged, "clients have seen another state").await;
+    site.await_refusal(2, FaultCause::Diverged, "clients have seen another state").await;
     assert_eq!(site.sum(1).await, 1_100);
 }
 
@@ -302,7 +302,7 @@ async fn followers_that_were_upgraded_first_do_not_outvote_the_last_leader() {
     assert_eq!(site.sum(1).await, 1_100);
     site.admin(1).check_state().await.expect("served");
     for id in [2, 3] {
-        site.await_refusal(id, CannotApplyCause::Diverged, "raftctl repair --from 1;").await;
+        site.await_refusal(id, FaultCause::Diverged, "raftctl repair --from 1;").await;
     }
     assert_eq!(site.pay(2, 1).await, 1_195);
 }
@@ -314,7 +314,7 @@ async fn refuted_followers_are_repaired_after_their_leader_is_lost() {
     assert_eq!(site.sum(1).await, 1_100);
     site.admin(1).check_state().await.expect("served");
     for id in [2, 3] {
-        site.await_refusal(id, CannotApplyCause::Diverged, "If that node is lost, choose another one").await;
+        site.await_refusal(id, FaultCause::Diverged, "If that node is lost, choose another one").await;
     }
     site.let_lead(1).await;
     site.stop(1).await;
@@ -426,7 +426,7 @@ async fn learner_that_is_down_in_an_upgrade_does_not_keep_a_wrong_voter_serving(
         drop(site.admin(2).check_state().await);
         site.admin(3).status().cannot_apply.clone()
     };
-    assert_eq!(eventually_async("node 3 stops serving", is_stopped).await.cause, CannotApplyCause::Diverged);
+    assert_eq!(eventually_async("node 3 stops serving", is_stopped).await.cause, FaultCause::Diverged);
     assert_eq!(site.sums([1, 2]).await, [300; 2]);
 }
 
@@ -559,7 +559,7 @@ async fn version_stays_while_a_member_refuses_its_replay() {
         let raft = host(&data, &network, id, 3).start(Versioned::default()).await.expect("starts");
         nodes.push(raft.with_timeout(PATIENCE));
     }
-    crate::support::refusal(&nodes[0], CannotApplyCause::ReplayDiffers).await;
+    crate::support::refusal(&nodes[0], FaultCause::ReplayDiffers).await;
     for _ in 0..3 {
         eventually_async("a check ends", async || nodes[1].admin().check_state().await.ok()).await;
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raft_actor::extension::Remedy;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
+use raft_actor::internal::Remedy;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError, Role};
 use raft_test_support::wait::wait_until;
@@ -92,7 +92,7 @@ async fn assert_serves<F: Fields>(data: &Data, wanted: u64) {
 
 /// Returns the name that accepts the loss.
 async fn assert_halts<S: AnyTill>(raft: &RaftHandle<S>) -> String {
-    let entry = refusal(raft, CannotApplyCause::ReplayDiffers).await;
+    let entry = refusal(raft, FaultCause::ReplayDiffers).await;
     assert!(entry.reason.contains("field `chips`"), "{}", entry.reason);
     assert_eq!(entry.remedy(), Some(Remedy::AcceptLoss));
     assert!(matches!(raft.read_local(()).await, Err(ReadError::CannotApply { .. })));
@@ -165,7 +165,7 @@ async fn loss_and_changed_replay_are_accepted_separately() {
     let only_loss = start::<MovedWithFee>(data.builder().accept_replay(&loss)).await;
     let mut both = String::new();
     for raft in only_loss.running() {
-        let entry = refusal(raft, CannotApplyCause::ReplayDiffers).await;
+        let entry = refusal(raft, FaultCause::ReplayDiffers).await;
         assert_eq!(entry.remedy(), Some(Remedy::AcceptReplay), "{}", entry.reason);
         let (_, rest) = entry.reason.split_once("accept_replay to ").expect("it has the names");
         rest.split_once(';').expect("a link follows").0.clone_into(&mut both);
@@ -201,7 +201,7 @@ async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
     let loss = assert_halts(&first).await;
     first.shutdown().await;
     let first = start(1, &loss).await;
-    let reason = refusal(&first, CannotApplyCause::ReplayDiffers).await.reason;
+    let reason = refusal(&first, FaultCause::ReplayDiffers).await.reason;
     let (_, rest) = reason.split_once("accept_replay to ").expect("it has the names");
     let (both, _) = rest.split_once(';').expect("a link follows");
 
@@ -210,7 +210,7 @@ async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
     first.shutdown().await;
     let (replay, _) = both.split_once(',').expect("it has two names");
     let first = start(1, replay).await;
-    let reason = refusal(&first, CannotApplyCause::ReplayDiffers).await.reason;
+    let reason = refusal(&first, FaultCause::ReplayDiffers).await.reason;
     assert!(reason.contains("field `chips`"), "{reason}");
     second.shutdown().await;
 }
@@ -252,7 +252,7 @@ async fn build_without_the_alias_halts_while_the_snapshot_has_the_old_name() {
     remove_stop_states(&data);
     let renamed = start::<Renamed>(data.builder()).await;
     for raft in renamed.running() {
-        refusal(raft, CannotApplyCause::ReplayDiffers).await;
+        refusal(raft, FaultCause::ReplayDiffers).await;
     }
     renamed.shutdown().await;
     assert_serves::<Aliased>(&data, 1_000).await;

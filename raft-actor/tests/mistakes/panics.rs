@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use actix::Message;
 use futures_util::future::join_all;
-use raft_actor::handle::{CannotApplyCause, DropTimerError};
+use raft_actor::handle::{DropTimerError, FaultCause};
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{StopReason, WriteError};
@@ -139,7 +139,7 @@ async fn members_that_panic_alone_keep_their_votes() {
     eventually_async("node 1 leads", async || one.transfer_leadership(Some(NodeId::new(1))).await.ok()).await;
     assert_eq!(one.call(Add(UNLUCKY)).await.expect("served"), UNLUCKY);
     for node in [2, 3] {
-        refusal(cluster.node(node), CannotApplyCause::Panicked).await;
+        refusal(cluster.node(node), FaultCause::Panicked).await;
         assert!(cluster.node(node).ask_local(Sum).await.is_err());
     }
     assert_eq!(one.call(Add(1)).await.expect("the others vote and store"), UNLUCKY + 1);

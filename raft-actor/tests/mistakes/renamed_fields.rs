@@ -1,6 +1,6 @@
 //! A stored value is not dropped in silence.
 
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::{ApplyContext, LocalCluster, RaftClient, StateMachine};
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +98,7 @@ async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
     assert!(warnings.0.lock().unwrap().iter().any(|line| line.contains("had values in a field that this build lacks")));
 
     let corrected = data.start::<state_renamed::Notes>().await;
-    let reason = refusal(corrected.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    let reason = refusal(corrected.node(1), FaultCause::ReplayDiffers).await.reason;
     assert!(reason.contains("reads the stored field `text`"), "{reason}");
     corrected.shutdown().await;
     let accepting =
@@ -110,7 +110,7 @@ async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
 async fn state_of_the_stop_is_not_loaded_without_its_renamed_field() {
     let data = stopped_with_milk().await;
     let changed = data.start::<with_other_rule::Notes>().await;
-    let reason = refusal(changed.node(1), CannotApplyCause::ReplayDiffers).await.reason;
+    let reason = refusal(changed.node(1), FaultCause::ReplayDiffers).await.reason;
     assert!(reason.contains("would lose the values of its field `texts`"), "{reason}");
     changed.shutdown().await;
     assert_note_and_stop(data.start::<old::Notes>().await, Some("milk")).await;

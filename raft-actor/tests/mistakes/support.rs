@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
+use raft_actor::handle::{Fault, FaultCause};
 use raft_actor::{ApplyContext, LocalCluster, LocalClusterBuilder, RaftClient, RaftHandle, StateMachine};
 use raft_test_support::wait::eventually_async;
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ pub(crate) async fn sums<S: AnyTill>(cluster: &LocalCluster<S>) -> Vec<(u64, boo
     sums
 }
 
-pub(crate) async fn refusal<S: StateMachine>(raft: &RaftHandle<S>, cause: CannotApplyCause) -> UndecodableEntry {
+pub(crate) async fn refusal<S: StateMachine>(raft: &RaftHandle<S>, cause: FaultCause) -> Fault {
     let found = async || raft.status().cannot_apply.clone().filter(|entry| entry.cause == cause);
     eventually_async("the node stops serving", found).await
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft_actor::collections::StateMap;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, HostBuilder, RaftAdmin, RaftHandle, RaftHost, Role, StateMachine};
 use raft_test_support::wait::eventually_async;
@@ -128,7 +128,7 @@ async fn switch_after_a_crash_replays_and_hides_no_changed_rule() {
 
     let copy = data.copy();
     let changed = copy.start::<Shared<1>>().await;
-    refusal(changed.node(1), CannotApplyCause::ReplayDiffers).await;
+    refusal(changed.node(1), FaultCause::ReplayDiffers).await;
     changed.shutdown().await;
 
     let switched = data.start::<Shared>().await;

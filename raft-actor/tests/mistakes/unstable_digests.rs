@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::{LocalCluster, RaftClient};
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +73,7 @@ async fn other_value_in_such_a_list_is_still_found() {
     let room = move || Room::new(Seats { flaw: is_first.swap(false, Ordering::Relaxed).into(), ..Seats::default() });
     let cluster = data.builder().strict().start(room).await.expect("starts");
     book(&cluster, 20).await;
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
     assert_eq!(cluster.node(2).with_timeout(PATIENCE).read(()).await.expect("served"), (210, true));
 }
 
@@ -86,5 +86,5 @@ async fn other_order_of_a_real_list_is_still_found() {
     book(&cluster, 5).await;
     let check = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served");
     assert_eq!(Vec::from_iter(check.diverged.iter().map(|id| id.get())), [1]);
-    refusal(cluster.node(1), CannotApplyCause::Diverged).await;
+    refusal(cluster.node(1), FaultCause::Diverged).await;
 }

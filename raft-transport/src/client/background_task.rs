@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor::client::engine::Backoff;
+use raft_actor::internal::engine::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 

@@ -55,7 +55,7 @@ impl<S: StateMachine> ClientBuilder<S> {
     #[cfg(feature = "sim")]
     #[doc(hidden)]
     #[must_use]
-    pub fn simulated(mut self, machine: raft_simulator::remote_clients::ClientMachine) -> Self {
+    pub fn simulated(mut self, machine: raft_simulator::internal::remote_clients::ClientMachine) -> Self {
         self.settings.environment = Some(Arc::new(super::simulated::Simulated::new(machine)));
         self
     }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::client::engine::{KEYED_TIMEOUT_MAX, Repetition, UPGRADE_DELAYS_MS};
-use raft_actor::envelope::ForwardKind;
+use raft_actor::internal::body::ForwardKind;
+use raft_actor::internal::engine::{KEYED_TIMEOUT_MAX, Repetition, UPGRADE_DELAYS_MS};
+use raft_actor::internal::remote;
 use raft_actor::messages::HandlesCommand;
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
-use raft_actor::{RaftClient, StateMachine, WriteError, remote};
+use raft_actor::{RaftClient, StateMachine, WriteError};
 use tokio::sync::oneshot;
 
 use super::requests::{Outcome, OutcomeRecipient, PendingRequest};

@@ -13,7 +13,7 @@
 //! | `environment` | time, chance, tasks and connections, which come from `system`, or in the simulator from `simulated` |
 //! | `keyed` | commands with idempotency keys |
 //! | `raft_client` | typed messages and waiting reads |
-//! | `requests` | all unanswered requests, whose fate the [engine](raft_actor::client::engine) decides |
+//! | `requests` | all unanswered requests, whose fate the [engine](raft_actor::internal::engine) decides |
 //! | `address_book` | the addresses of nodes |
 //! | `response_future` | the futures that callers wait for |
 //! | `builder` | options of a connection |
@@ -24,9 +24,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use raft_actor::client::engine::Repetition;
-use raft_actor::envelope::ForwardKind;
-use raft_actor::{GroupId, NodeId, StateMachine, remote};
+use raft_actor::internal::body::ForwardKind;
+use raft_actor::internal::engine::Repetition;
+use raft_actor::internal::remote;
+use raft_actor::{GroupId, NodeId, StateMachine};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -91,7 +92,7 @@ const FRAME_OVERHEAD_BYTES: u32 = 4096;
 /// ```no_run
 /// use raft_actor::prelude::*;
 /// use raft_transport::RemoteClient;
-/// # use raft_actor::test_counter::Counter;
+/// # use raft_actor::internal::test_counter::Counter;
 ///
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let nodes = ["10.0.0.1:7101", "10.0.0.2:7101", "10.0.0.3:7101"];

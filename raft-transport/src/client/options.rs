@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use raft_actor::{GroupId, remote};
+use raft_actor::GroupId;
+use raft_actor::internal::remote;
 
 /// Limits of a [`RemoteClient`](super::RemoteClient). The defaults suit a cluster in one data centre. Pass them to
 /// `RemoteClient::connect_with`, or to `RemoteClient::builder(..).options(..)`.

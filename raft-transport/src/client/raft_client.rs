@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::envelope::ForwardKind;
-use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
+use raft_actor::internal::body::ForwardKind;
+use raft_actor::internal::remote;
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 
 use super::{RemoteAnswer, RemoteClient, RemoteError};

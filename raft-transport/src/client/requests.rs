@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::NodeId;
-use raft_actor::client::engine::{Attempts, LeaderSearch, Next, Repetition, Route};
-use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
-use raft_actor::remote::ClientNotice;
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::internal::engine::{Attempts, LeaderSearch, Next, Repetition, Route};
+use raft_actor::internal::remote::ClientNotice;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use raft_actor::remote::{self, Malformed};
+use raft_actor::internal::remote;
+use raft_actor::internal::remote::Malformed;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 

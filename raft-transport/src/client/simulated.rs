@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use raft_actor::envelope::Envelope;
-use raft_simulator::remote_clients::{ClientMachine, RequestSender};
+use raft_simulator::internal::remote_clients::{ClientMachine, RequestSender};
 use tokio::time::Instant;
 
 use super::connection::Inbox;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use litemap::LiteMap;
-use raft_actor::extension::Remedy;
+use raft_actor::internal::Remedy;
 use raft_actor::transport::Refusal;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::{Buf, BytesMut};
-use raft_actor::envelope::codec::frame::LENGTH_BYTES;
+use raft_actor::internal::frame::LENGTH_BYTES;
 use tokio_util::codec::Decoder;
 
 use super::receive::READ_BUFFER_BYTES;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use raft_actor::NodeId;
-use raft_actor::envelope::codec::frame::{Frame, FrameError, FrameWriter, LENGTH_BYTES};
 use raft_actor::envelope::codec::{VERSION, VERSION_MIN};
+use raft_actor::internal::frame::{Frame, FrameError, FrameWriter, LENGTH_BYTES};
 use raft_actor::transport::{Hello, MembershipClaims, Refusal};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -11,7 +11,7 @@ use std::time::Duration;
 use litemap::LiteMap;
 use raft_actor::NodeId;
 use raft_actor::envelope::codec::VERSION;
-use raft_actor::extension::Remedy;
+use raft_actor::internal::Remedy;
 use raft_actor::transport::{Hello, Refusal};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;

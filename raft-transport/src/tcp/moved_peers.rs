@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::client::engine::Backoff;
+use raft_actor::internal::engine::Backoff;
 
 use super::TransportState;
 use super::peer_addresses::PeerAddresses;

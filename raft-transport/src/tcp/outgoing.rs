@@ -5,7 +5,8 @@ use std::rc::Rc;
 
 use litemap::LiteMap;
 use raft_actor::NodeId;
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
 use super::handshake::ConnectionKind;
 use super::peer_addresses::{AnnouncedAddressChange, PeerAddresses};

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::client::engine::Backoff;
 use raft_actor::envelope::Envelope;
+use raft_actor::internal::engine::Backoff;
 use raft_actor::transport::Refusal;
 use tokio::io::{AsyncWriteExt, WriteHalf};
 use tokio::sync::Notify;

@@ -8,6 +8,7 @@ use futures_util::StreamExt;
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, DecodeError};
+use raft_actor::internal::frame;
 use raft_actor::transport::{DirectoryId, FlowControlCredit, MembershipClaims};
 use tokio::sync::Semaphore;
 use tokio_util::codec::FramedRead;
@@ -79,9 +80,9 @@ pub(super) async fn run(
             Ok(frame) => frame,
             Err(error) => return CloseReason::from_read_error(error),
         };
-        shared.counters.add(TcpCounterKind::BytesIn, codec::frame::LENGTH_BYTES + frame.len());
+        shared.counters.add(TcpCounterKind::BytesIn, frame::LENGTH_BYTES + frame.len());
         if lane == ConnectionKind::Bulk {
-            shared.counters.add(TcpCounterKind::BulkBytesIn, codec::frame::LENGTH_BYTES + frame.len());
+            shared.counters.add(TcpCounterKind::BulkBytesIn, frame::LENGTH_BYTES + frame.len());
         }
         match codec::decode(&frame) {
             Ok(envelope) if envelope.from != peer || envelope.to != shared.hello.node => {

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use raft_actor::client::engine::Backoff;
+use raft_actor::internal::engine::Backoff;
 use tokio::time::{Instant, timeout};
 
 use super::handshake::{self, ClientWelcome, HandshakeError};

@@ -6,7 +6,7 @@
 
 use std::io;
 
-use raft_actor::client::engine::Backoff;
+use raft_actor::internal::engine::Backoff;
 
 use super::TransportState;
 use super::peer_link::{self, PeerLink};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use raft_actor::client::RequestError;
 use raft_actor::consensus::DiskSpace;
-use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::sim_disk::SimDisk;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{
     ApplyContext, DesiredMembership, GroupOptions, HostBuilder, RaftClient, RaftHandle, RaftHost, StateMachine,
 };

@@ -9,8 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::NodeId;
 use raft_actor::consensus::GroupId;
-use raft_actor::envelope::codec::frame::{Frame, FrameWriter};
-use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply, codec};
+use raft_actor::envelope::{Envelope, codec};
+use raft_actor::internal::body::{Body, Forward, ForwardError, ForwardReply};
+use raft_actor::internal::frame::{Frame, FrameWriter};
 use raft_actor::transport::{ClusterIncarnationId, DirectoryId, Hello};
 use serde::{Deserialize, Serialize};
 
@@ -113,7 +114,7 @@ impl ClientConnection {
 
     /// Gives the same answer to all requests in the message.
     pub(crate) fn answer_all(&mut self, forward: &Forward, outcome: Result<u64, ForwardError>) {
-        let outcome = outcome.map(|mut sum| raft_actor::remote::encode_answer(&mut sum).unwrap());
+        let outcome = outcome.map(|mut sum| raft_actor::internal::remote::encode_answer(&mut sum).unwrap());
         self.answer_with(forward, vec![outcome; forward.requests.len()]);
     }
 

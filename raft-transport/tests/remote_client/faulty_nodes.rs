@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::envelope::{ForwardError, ForwardKind};
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::body::{ForwardError, ForwardKind};
+use raft_actor::internal::test_counter::Counter;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError, WaitingFor};
 
@@ -147,7 +147,7 @@ async fn idle_session_sends_keep_alive() {
         let write = line.answer_next(Ok(1));
         let sign = line.next_request();
         let mut lifetime_ms: u32 = 300;
-        line.answer_with(&sign, vec![Ok(raft_actor::remote::encode_answer(&mut lifetime_ms).unwrap())]);
+        line.answer_with(&sign, vec![Ok(raft_actor::internal::remote::encode_answer(&mut lifetime_ms).unwrap())]);
         let next = line.next_request();
         [write, sign, next].map(|forward| session_header(&forward.requests[0]))
     });

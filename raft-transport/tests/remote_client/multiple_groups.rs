@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
 use raft_test_clusters::TcpCluster;
 use raft_transport::RemoteClient;

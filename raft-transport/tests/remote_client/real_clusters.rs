@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::Refusal;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientOptions, RemoteError};

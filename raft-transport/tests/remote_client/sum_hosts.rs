@@ -1,6 +1,6 @@
 //! Hosts that replicate a sum, which reveals how often a command was applied.
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{HostBuilder, RaftHandle, StartError};
 use raft_test_clusters::TcpCluster;
 use raft_transport::RemoteClient;

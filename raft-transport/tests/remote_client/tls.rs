@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_transport::RemoteClient;
 use raft_transport::client::{AttemptError, ClientBuilder, ClientOptions};
 use raft_transport::tls::{TlsMode, TlsProblem};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use raft_actor::envelope::ForwardError;
-use raft_actor::remote::{ObservedAnswer, encode_answer};
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::body::ForwardError;
+use raft_actor::internal::remote::encode_answer;
+use raft_actor::internal::test_counter::Counter;
+use raft_actor::remote::ObservedAnswer;
 use raft_actor::{LogIndex, RaftClient};
 use raft_transport::RemoteClient;
 use raft_transport::client::RemoteError;

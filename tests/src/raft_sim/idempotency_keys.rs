@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::{NodeId, Settings};
 use raft_actor::{ApplyContext, HostBuilder, RaftAdmin, RaftHandle, RaftHost, StartError, StateMachine, WriteError};
-use raft_simulator::programs::{NoMachine, World};
+use raft_simulator::internal::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Faults, Report, SimCluster, SimRng, Violation};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::oneshot;

@@ -20,7 +20,7 @@ pub(super) mod workers;
 use std::time::Duration;
 
 use raft_actor::consensus::Settings;
-use raft_simulator::programs::NoMachine;
+use raft_simulator::internal::programs::NoMachine;
 use raft_simulator::{Failure, Fault, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::RunConfig;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use raft_actor::HostBuilder;
 use raft_actor::consensus::{NodeId, Settings};
-use raft_simulator::programs::{NoMachine, World};
+use raft_simulator::internal::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::RunConfig;

@@ -19,7 +19,7 @@ mod situations;
 mod watchers;
 
 use raft_actor::consensus::Settings;
-use raft_simulator::programs::NoMachine;
+use raft_simulator::internal::programs::NoMachine;
 use raft_simulator::{Failure, Fault, FaultKind, Report, SimCluster, SimRng};
 
 use super::RunConfig;

@@ -1,7 +1,8 @@
 //! A further run for some seeds: real remote clients use a cluster whose hosts hang, die and are replaced.
 
 use raft_actor::{GroupId, StateMachine};
-use raft_simulator::remote_clients::{self, ClientMachine, ClientPlan, RemoteClients};
+use raft_simulator::internal::remote_clients;
+use raft_simulator::internal::remote_clients::{ClientMachine, ClientPlan, RemoteClients};
 use raft_simulator::{Failure, FaultKind, Report, SimRng};
 use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;

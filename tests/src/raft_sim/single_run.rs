@@ -91,7 +91,7 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
             return super::entities::run(run, traced);
         }
         if run.disks {
-            return raft_simulator::disk_changes::run(run.seed, run.lasting, traced);
+            return raft_simulator::internal::disk_changes::run(run.seed, run.lasting, traced);
         }
         if run.actors {
             let cluster = run.configure(replicated_actor::cluster(run.nodes));

@@ -6,7 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use raft_actor::log_storage::disk::Disk;
+use raft_actor::internal::disk::Disk;
 use serde::Deserialize;
 
 const RECORD: &str = "/data/snapshots/1/written-apply-limit.tmp";

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft_actor::extension::Hooks;
-use raft_actor::log_storage::disk::{Disk, DiskFile};
+use raft_actor::internal::disk::{Disk, DiskFile};
 use raft_actor::{ApplyContext, LogIndex, OnDisk, Records, Snapshot, StateMachine, View};
 use serde::{Deserialize, Serialize};
 

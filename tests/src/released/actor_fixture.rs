@@ -8,7 +8,7 @@ use actix::{Actor, Context, Handler};
 use futures_util::{StreamExt, TryStreamExt};
 use raft_actor::RaftHost;
 use raft_actor::backup::NewCluster;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,8 @@
 //! Reads the durable content of a data directory with the current build.
 
-use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::log_storage::{DataDirectory, LogReader, LogStorage, Payload, RecoveredGroup, Wal, WalOptions};
+use raft_actor::internal::DataDirectory;
+use raft_actor::internal::sim_disk::SimDisk;
+use raft_actor::log_storage::{LogReader, LogStorage, Payload, RecoveredGroup, Wal, WalOptions};
 use raft_actor::{Bytes, GroupId, LogPosition};
 use serde_json::{Value as Json, json};
 

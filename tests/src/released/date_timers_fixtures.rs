@@ -11,8 +11,8 @@ use std::task::Waker;
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::join_all;
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::date_and_random::{DateAndRandom, DateTimers};
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor_core::Time;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{EntityHost, EntityRef};

@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
+use raft_actor::internal::sim_disk::{KeepUnsynced, SimDisk};
 
 use super::Disks;
 

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use actix::Message;
 use futures_util::future::join_all;
 use futures_util::{TryStreamExt, stream};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{EntityHost, EntityRef, shard_of};

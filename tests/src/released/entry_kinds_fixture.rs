@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use raft_actor::Snapshot;
 use raft_actor::handle::RepairOptions;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_test_clusters::eventually_async;

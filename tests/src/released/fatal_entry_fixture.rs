@@ -4,10 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use futures_util::future::join_all;
-use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::recovery::{
-    CutRefusal, RecoveryError, plan_past_fatal_entry, recover_past_fatal_entry, write_evidence,
-};
+use raft_actor::internal::recovery::{plan_past_fatal_entry, recover_past_fatal_entry, write_evidence};
+use raft_actor::internal::sim_disk::SimDisk;
+use raft_actor::recovery::{CutRefusal, RecoveryError};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, RaftClient, RaftHost, StateMachine};
 use serde::{Deserialize, Serialize};

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::Path;
 
-use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore_on};
-use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::recovery::recover_on;
+use raft_actor::backup::BackupWriter;
+use raft_actor::backup::{BackupFile, NewCluster};
+use raft_actor::internal::backup::restore_on;
+use raft_actor::internal::recovery::recover_on;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use super::client_answers::WAIT_MAX;
 use super::data_dir_contents::DATA;

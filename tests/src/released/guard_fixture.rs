@@ -2,7 +2,7 @@
 //! and the state of a stop. Builds have written data with these commands, so they must never change.
 
 use raft_actor::handle::RepairOptions;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, GroupOptions, RaftHost, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{HostBuilder, RaftHandle, RaftHost};
 use raft_transport::Tcp;
 use tokio::io::AsyncReadExt;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raft_actor::log_storage::disk::Disk;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::disk::Disk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupError, GroupOptions, RaftHandle, RaftHost};
 

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::mpsc;
 
 use raft_actor::handle::BuildStatus;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_test_clusters::eventually_async;

@@ -12,9 +12,10 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
-use raft_actor::backup::{BackupFile, NewCluster, restore_on};
+use raft_actor::backup::{BackupFile, NewCluster};
+use raft_actor::internal::backup::restore_on;
 use raft_actor::internal::founded_by_majority;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, GroupOptions, HostBuilder, RaftHandle, RaftHost, Settings};
 use serde_json::json;

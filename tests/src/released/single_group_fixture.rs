@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{DesiredMembership, LeaseReadsChange, RaftHandle, RaftHost, Settings};
 

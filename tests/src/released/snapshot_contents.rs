@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use raft_actor::Bytes;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 

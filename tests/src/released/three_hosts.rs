@@ -3,7 +3,7 @@
 //! A scenario keeps the killed cluster on the disks 1 to 3, and the stopped one on the disks 11 to 13.
 
 use futures_util::future::join_all;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{HostBuilder, RaftHandle, StateMachine};
 

@@ -16,7 +16,7 @@ fn rust_blocks(page: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_page_has_a_module() {
     let modules = read("raft-actor/src/manual/mod.rs");
-    // The pages directly in `docs` are the table of contents, and those that forward to a new place.
+    // The only page directly in `docs` is the table of contents.
     let lines = files("docs", ".md").into_iter().filter(|page| page.path.matches('/').count() > 1).map(|page| {
         let path = page.path.trim_start_matches("docs/");
         let name = path.trim_end_matches(".md").trim_end_matches("/README").rsplit('/').next().expect("a name");

@@ -5,22 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::assert_none;
 use crate::source::{SourceFile, sources};
 
-/// The published packages with their sources. Each may use those before it.
-const PACKAGES: [(&str, &str); 13] = [
-    ("raft_actor_core", "raft-actor/core/src"),
-    ("raft_actor_spec", "raft-actor/spec/src"),
-    ("raft_actor", "raft-actor/src"),
-    ("raft_simulator", "raft-actor/simulator/src"),
-    ("raft_transport", "raft-transport/src"),
-    ("raft_actor_entities", "raft-actor/entities/src"),
-    ("raft_actor_sqlite", "raft-actor/sqlite/src"),
-    ("raft_actor_server", SERVER),
-    ("raft_actor_ctl", "raft-actor/ctl/src"),
-    ("raft_kv", "raft-examples/kv/src"),
-    ("raft_actor_bench", "raft-examples/bench/src"),
-    ("raft_examples", "raft-examples/src"),
-    ("examples", "raft-examples/examples"),
+/// The sources of the published libraries.
+const LIBRARIES: [&str; 7] = [
+    "raft-actor/core/src",
+    "raft-actor/src",
+    "raft-actor/simulator/src",
+    "raft-transport/src",
+    ENTITIES,
+    "raft-actor/sqlite/src",
+    SERVER,
 ];
+/// The programs that show users how to use these.
+const EXAMPLES: [&str; 2] = ["raft-examples/examples", "raft-examples/kv/src"];
 const ENTITIES: &str = "raft-actor/entities/src";
 const SERVER: &str = "raft-actor/server/src";
 
@@ -81,42 +77,36 @@ fn hidden_items(code: &str) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn packages_use_only_documented_items_of_other_packages() {
-    let code = PACKAGES.map(|(_, folder)| code_in(folder));
-    let whole = code.each_ref().map(|files| files.values().map(String::as_str).collect::<String>());
+fn examples_use_no_plumbing() {
+    let libraries: String = LIBRARIES.into_iter().flat_map(code_in).map(|(_, text)| text).collect();
+    let hidden = hidden_items(&libraries);
+    assert!(
+        hidden.contains(&("mod", "internal")) && hidden.contains(&("fn", "observer")),
+        "the test finds no hidden items"
+    );
     let mut found = Vec::new();
-    for (lower, (package, _)) in PACKAGES.into_iter().enumerate() {
-        let hidden = hidden_items(&whole[lower]);
-        // The compiler finds the uses of deprecated functions, whose names are often common words.
-        let deprecated: Vec<_> = whole[lower]
-            .split("#[deprecated")
-            .skip(1)
-            .filter_map(|item| names(item.split_once("fn ")?.1).next())
-            .collect();
-        for (file, text) in
-            (lower + 1..code.len()).filter(|upper| whole[*upper].contains(package)).flat_map(|upper| &code[upper])
-        {
-            let paths = paths(text);
-            // A former name may be passed on, if it stays hidden.
-            let passed_on = hidden_items(text);
-            let is_used = |(kind, name): &&(&str, &str)| match *kind {
-                _ if passed_on.contains(&("use", name)) => false,
-                // Only its macro implements these functions of the entities, and their names are common words too.
-                "fn" if deprecated.contains(name) || ["handle", "tables", "unwrap", "wrap"].contains(name) => false,
-                "fn" => {
-                    [".", "::", "fn "].iter().any(|before| text.contains(&format!("{before}{name}(")))
-                        || paths.iter().any(|path| path.ends_with(&format!("::{name}")))
-                }
-                _ => paths.iter().any(|path| {
-                    names(path).next() == Some(package)
-                        && names(path).any(|part| part == *name)
-                        && !path.starts_with("raft_actor::web::support")
-                }),
-            };
-            found.extend(hidden.iter().filter(is_used).map(|(_, name)| format!("{file}: `{name}` of {package}")));
-        }
+    for (file, text) in EXAMPLES.into_iter().flat_map(code_in) {
+        let paths = paths(&text);
+        let is_used = |(kind, name): &&(&str, &str)| match *kind {
+            // These names are common words too.
+            "fn" if ["extend", "handle", "tables", "unwrap", "workers", "wrap"].contains(name) => false,
+            "fn" => [".", "::", "fn "].iter().any(|before| text.contains(&format!("{before}{name}("))),
+            _ => paths.iter().any(|path| path.starts_with("raft_") && names(path).any(|part| part == *name)),
+        };
+        found.extend(hidden.iter().filter(is_used).map(|(_, name)| format!("{file}: `{name}`")));
     }
-    assert_none(found, "what another package needs, a user needs as well; document it");
+    assert_none(found, "what an example needs, a user needs as well; document it");
+}
+
+/// A macro warns of a mistake by naming a deprecated item, and such an item's name begins with two underscores.
+#[test]
+fn nothing_is_deprecated() {
+    let mut found = Vec::new();
+    for (file, text) in LIBRARIES.into_iter().chain(EXAMPLES).chain(["raft-actor/ctl/src"]).flat_map(code_in) {
+        let items = text.split("#[deprecated").skip(1).filter_map(|item| item.split_once("]\n")?.1.lines().next());
+        found.extend(items.filter(|item| !item.contains(" __")).map(|item| format!("{file}: {}", item.trim())));
+    }
+    assert_none(found, "delete the item, and give the changelog an upgrade step if the user docs show it");
 }
 
 #[test]

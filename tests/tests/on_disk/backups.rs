@@ -8,10 +8,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use raft_actor::backup::{BackupError, BackupFile, NewCluster, RestoreReport, TakeBackupError, restore_on};
-use raft_actor::log_storage::disk::Disk;
-use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
-use raft_actor::log_storage::{DataDirectory, LogError};
+use raft_actor::backup::{BackupError, BackupFile, NewCluster, RestoreReport, TakeBackupError};
+use raft_actor::internal::DataDirectory;
+use raft_actor::internal::backup::restore_on;
+use raft_actor::internal::disk::Disk;
+use raft_actor::internal::sim_disk::{KeepUnsynced, SimDisk};
+use raft_actor::log_storage::LogError;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, RaftAdmin, RaftHandle, RaftHost, StartError, StateMachine};
 use raft_tests::register::{DiskRegister, Get};

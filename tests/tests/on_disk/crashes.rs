@@ -1,6 +1,6 @@
 //! Crashes of processes and machines, and failures of disks, at any point. Each command of the client is applied once.
 
-use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
+use raft_actor::internal::sim_disk::{KeepUnsynced, SimDisk};
 use raft_tests::length::scaled;
 
 use crate::register_host::{SessionClient, kill, start};

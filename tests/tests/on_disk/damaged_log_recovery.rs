@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
-use raft_actor::recovery::{inspect_on, recover_on};
+use raft_actor::internal::recovery::{inspect_on, recover_on};
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{LogIndex, RaftHandle};
 use raft_tests::register::{DiskRegister, Get};
 

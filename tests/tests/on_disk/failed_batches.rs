@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use raft_actor::recovery::recover_past_fatal_entry;
+use raft_actor::internal::recovery::recover_past_fatal_entry;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, OnDisk, RaftHandle, RaftHost, Records, Snapshot, StateMachine};
 

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{GroupError, GroupOptions, MachineError, StartError};
 use raft_tests::register::{DiskRegister, Get};
 

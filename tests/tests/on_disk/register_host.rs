@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_actor::log_storage::disk::Disk;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::disk::Disk;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{HostBuilder, RaftHandle, RaftHost, StartError, WriteError};
 use raft_tests::register::{Command, DiskRegister, Get, Key, Response, Value};

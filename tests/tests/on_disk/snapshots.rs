@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor::log_storage::sim_disk::{KeepUnsynced, SimDisk};
+use raft_actor::internal::sim_disk::{KeepUnsynced, SimDisk};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{LogIndex, Settings, StartError, StateMachine};
 use raft_test_support::wait::wait_until;

@@ -85,6 +85,6 @@ fn founder_with_a_new_disk_votes_after_the_group_has_removed_a_founder() {
 
 #[test]
 fn same_seed_repeats_the_changes_of_disks() {
-    let run = || raft_simulator::disk_changes::run(0, std::time::Duration::from_secs(8), false);
+    let run = || raft_simulator::internal::disk_changes::run(0, std::time::Duration::from_secs(8), false);
     assert_eq!(run(), run());
 }

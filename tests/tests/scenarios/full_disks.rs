@@ -3,8 +3,8 @@
 use std::io::Read;
 use std::time::Duration;
 
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::log_storage::DiskSpace;
-use raft_actor::log_storage::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, RaftHost, StateMachine, TakeSnapshotError};
 use raft_simulator::{InterceptAction, Outcome, Report, Sim, SimCluster, Violation};

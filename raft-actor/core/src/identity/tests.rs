@@ -78,7 +78,7 @@ fn follows(ours: &Configuration, theirs: &Configuration) -> Result<(), SenderObj
     leader.use_introductions(IntroductionRules::default());
     leader.meet(id(1), DirectoryId(11));
     leader.follow_log(&log(theirs), None);
-    follower.keep_introduction(id(2), leader.introduction(id(1), &log(theirs), term, true, true));
+    follower.keep_introduction(id(2), Box::new(leader.introduction(id(1), &log(theirs), term, true, true)));
     follower.follow_log(&log(ours), None);
     assert!(follower.check_founding(id(2), Some(term.next())).is_err(), "an introduction holds for one term");
     follower.check_founding(id(2), Some(term))
@@ -119,7 +119,10 @@ fn recorded_disk_that_has_rejoined_an_unnamed_group_is_foreign() {
     members[1].0.has_joined = true;
     for _ in 0..2 {
         let [(sender, sender_log), (receiver, log)] = &mut members;
-        receiver.keep_introduction(sender.id, sender.introduction(receiver.id, sender_log, Term::new(2), true, true));
+        receiver.keep_introduction(
+            sender.id,
+            Box::new(sender.introduction(receiver.id, sender_log, Term::new(2), true, true)),
+        );
         receiver.follow_log(log, None);
         assert_eq!(receiver.check_founding(sender.id, None), Err(SenderObjection::OtherFounding));
         members.reverse();
@@ -169,7 +172,7 @@ fn vote_counts_only_for_the_disk_that_has_got_it() {
     for (disk, verdict) in [(11, Err(SenderObjection::NeedsIntroduction)), (12, Ok(()))] {
         let (mut candidate, log) = member_with(1, disk, 2, with_disk_of_member_2());
         candidate.meet(id(2), DirectoryId(22));
-        candidate.keep_introduction(id(2), voter.introduction(id(1), &log, term, true, false));
+        candidate.keep_introduction(id(2), Box::new(voter.introduction(id(1), &log, term, true, false)));
         candidate.follow_log(&log, None);
         assert_eq!(candidate.judge(id(2), &vote, &log), verdict);
     }

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 
 use raft_actor::Snapshot;
 use raft_actor::collections::{Feed, Outbox, StateMap, Timers};
-use raft_actor::remote::{split_form, split_value};
+use raft_actor::internal::remote::{split_form, split_value};
 use raft_test_support::fuzz::mutations;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

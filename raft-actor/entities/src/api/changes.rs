@@ -14,7 +14,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, TryFutureExt, TryStreamExt};
 use raft_actor::client::{FeedBatch, FollowError};
 use raft_actor::collections::HistoryId;
-use raft_actor::extension::contain_panic_in_future;
+use raft_actor::internal::contain_panic_in_future;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::{LogIndex, RaftClient};
 use serde::Serialize;

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::extension::{DeliveryHost, KeyTable, Workers};
-use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
+use raft_actor::extension::DeliveryHost;
+use raft_actor::internal::remote;
+use raft_actor::internal::{KeyTable, Workers};
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{LogIndex, RaftClient, StateMachine, revision};
 use raft_transport::RemoteClient;
 use tokio::sync::mpsc::error::TrySendError;

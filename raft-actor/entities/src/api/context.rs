@@ -5,8 +5,9 @@ use std::sync::PoisonError;
 
 use actix::Message;
 use bytes::Bytes;
+use raft_actor::internal::remote;
 use raft_actor::messages::HandlesCommand;
-use raft_actor::{ApplyContext, QueryContext, StateMachine, remote};
+use raft_actor::{ApplyContext, QueryContext, StateMachine};
 
 use super::changes::ChangeEvent;
 use super::jobs::JobMessage;

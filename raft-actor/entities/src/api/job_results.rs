@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use raft_actor::extension::HostedJob;
+use raft_actor::internal::HostedJob;
 use tokio::sync::Notify;
 
 use crate::protocol::JobId;

@@ -9,9 +9,10 @@ use actix::Message;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, select};
+use raft_actor::RaftClient;
 use raft_actor::client::DeliveryOptions;
 use raft_actor::collections::{Delivery, Retry, RetryTime};
-use raft_actor::{RaftClient, remote};
+use raft_actor::internal::remote;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

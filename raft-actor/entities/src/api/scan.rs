@@ -11,8 +11,8 @@ use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use raft_actor::collections::HistoryId;
+use raft_actor::internal::remote;
 use raft_actor::messages::HandlesQuery;
-use raft_actor::remote;
 use serde::{Deserialize, Serialize};
 
 use super::admin::EntityAdmin;

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
-use raft_actor::extension::{DeliveryHost, HostedJob, Workers};
+use raft_actor::extension::DeliveryHost;
+use raft_actor::internal::{HostedJob, Workers};
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{RaftClient, StateMachine};
 

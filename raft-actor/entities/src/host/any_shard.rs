@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::{GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHandle, RaftHost, ReadError, WriteError};
 use tokio::sync::Notify;
 
@@ -47,7 +47,7 @@ pub(super) struct MemberStart {
     pub(super) is_new: bool,
     pub(super) may_start_threads: bool,
     pub(super) signals: Arc<Signals>,
-    pub(super) key_limits: raft_actor::state_machine::KeyLimits,
+    pub(super) key_limits: raft_actor::internal::KeyLimits,
     pub(super) job_bytes_max: u64,
 }
 

@@ -12,7 +12,7 @@ use actix::prelude::{Actor, Context, Handler};
 use futures_util::future::{LocalBoxFuture, join, join_all};
 use futures_util::{StreamExt, stream};
 use raft_actor::consensus::Time;
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::internal::founded_by_majority;
 use raft_actor::state_machine::SnapshotError;
 use raft_actor::{BecameLeader, GroupError, GroupId, GroupOptions, LogIndex, RaftAdmin, RaftHost, StartError};

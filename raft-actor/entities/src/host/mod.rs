@@ -25,7 +25,7 @@ mod shipment;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::{HostBuilder, RaftHost, StartError};
 use tokio::sync::{mpsc, oneshot};
 

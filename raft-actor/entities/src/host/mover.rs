@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use raft_actor::consensus::{PeerState, Time};
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::{DesiredMembership, NodeId, Role, Status};
 
 use super::any_shard::ShardMember;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{Either, join_all, select};
 use raft_actor::consensus::Time;
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::{DesiredMembership, NodeId, Role, Status, Term};
 
 use super::absences::Absences;

@@ -1,7 +1,7 @@
 //! Puts many small messages into one command, and spreads a large value over several.
 
 use bytes::{BufMut, Bytes};
-use raft_actor::remote;
+use raft_actor::internal::remote;
 use serde::{Deserialize, Serialize};
 
 /// The number of indexes that entities have for one log entry. It is part of the format.

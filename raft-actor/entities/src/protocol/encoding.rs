@@ -1,8 +1,8 @@
 //! Encodes requests, and decodes their answers.
 
 use bytes::Bytes;
-use raft_actor::extension::contain_panic;
-use raft_actor::remote;
+use raft_actor::internal::contain_panic;
+use raft_actor::internal::remote;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -1,7 +1,7 @@
 //! The errors of callers and of operators.
 
 use raft_actor::client::RequestError;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor::{MembershipError, NodeId, ReadError, WriteError};
 use raft_transport::client::RemoteError;
 

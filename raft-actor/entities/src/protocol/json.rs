@@ -1,7 +1,7 @@
 //! Shows a stored command of a shard as JSON, with the messages of its batch.
 
+use raft_actor::internal::remote::{split_form, split_value, to_json};
 use raft_actor::recovery::StoredCommand;
-use raft_actor::remote::{split_form, split_value, to_json};
 
 use super::batch::take_message;
 

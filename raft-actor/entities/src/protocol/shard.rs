@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::LogIndex;
-use raft_actor::state_machine::KeyLimits;
+use raft_actor::internal::KeyLimits;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use raft_actor::extension::{date_of, with_date};
+use raft_actor::internal::{date_of, with_date};
 use raft_actor::{ApplyContext, LogIndex, LogPosition, QueryContext, Term, revision};
 use serde::{Deserialize, Serialize};
 

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::clock::Clock;
-use raft_actor::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
-use raft_actor::host::{ExtensionListener, HostExtension};
-use raft_actor::remote::ClientNotice;
+use raft_actor::internal::body::{Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::remote::ClientNotice;
+use raft_actor::internal::{ExtensionListener, HostExtension};
 use raft_actor::transport::ClientRequest;
 use tokio::sync::{Notify, mpsc, oneshot};
 

@@ -2,7 +2,7 @@
 //!
 //! A request goes to the host that has answered last, follows the hints of members, and otherwise tries the shard's hosts in turn,
 //! until its deadline. Every request may be repeated, so neither a failover, nor a move, nor a [cut link](links) fails one.
-//! The [engine](raft_actor::client::engine) decides what follows each attempt.
+//! The [engine](raft_actor::internal::engine) decides what follows each attempt.
 
 mod ages;
 mod attempt;
@@ -27,11 +27,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use raft_actor::client::engine::{Attempts, ClientSession, DEFAULT_LIFETIME, LeaderSearch, Next, Repetition, Route};
 use raft_actor::consensus::Time;
-use raft_actor::envelope::{ForwardError, ForwardKind};
-use raft_actor::host::HostExtension;
-use raft_actor::remote::{self, HOLD_MAX, ObservedAnswer};
+use raft_actor::internal::HostExtension;
+use raft_actor::internal::body::{ForwardError, ForwardKind};
+use raft_actor::internal::engine::{Attempts, ClientSession, DEFAULT_LIFETIME, LeaderSearch, Next, Repetition, Route};
+use raft_actor::internal::remote;
+use raft_actor::internal::remote::HOLD_MAX;
+use raft_actor::remote::ObservedAnswer;
 use raft_actor::{GroupId, NodeId};
 use tokio::sync::{mpsc, oneshot};
 

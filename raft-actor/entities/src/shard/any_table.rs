@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use raft_actor::collections::CollectionsWithin;
 use raft_actor::extension::Declaration;
-use raft_actor::{LogIndex, QueryContext, StateMachine, remote};
+use raft_actor::internal::CollectionsWithin;
+use raft_actor::internal::remote;
+use raft_actor::{LogIndex, QueryContext, StateMachine};
 
 use super::keys::Keys;
 use crate::protocol::{Key, Refusal};

@@ -1,7 +1,7 @@
 //! Applies a batch of calls, each with an [idempotency key](super::keyed_calls) only once.
 
 use raft_actor::ApplyContext;
-use raft_actor::extension::KeyTable;
+use raft_actor::internal::KeyTable;
 
 use super::keyed_calls::{KeptMessage, hash_key, millis, repeat};
 use super::member::ShardCore;

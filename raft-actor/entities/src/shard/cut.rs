@@ -16,7 +16,8 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use imbl::OrdSet;
-use raft_actor::{ApplyContext, remote};
+use raft_actor::ApplyContext;
+use raft_actor::internal::remote;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -7,7 +7,7 @@
 use std::time::{Duration, SystemTime};
 
 use raft_actor::QueryContext;
-use raft_actor::extension::date_of;
+use raft_actor::internal::date_of;
 
 use super::any_table::Place;
 use super::member::ShardCore;

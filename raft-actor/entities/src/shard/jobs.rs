@@ -13,9 +13,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use imbl::OrdMap;
 use raft_actor::collections::{AskOutbox, Delivery, Outbox, OutboxStatus, OutboxStep};
+use raft_actor::internal::remote;
 use raft_actor::messages::{Answer, Update};
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{ApplyContext, QueryContext, StateMachine, remote, replicated_actor};
+use raft_actor::{ApplyContext, QueryContext, StateMachine, replicated_actor};
 use serde::{Deserialize, Serialize};
 
 use super::old_rules::OldRule;

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use imbl::Vector;
-use raft_actor::extension::{FirstUse, KeyTable};
+use raft_actor::internal::{FirstUse, KeyTable};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::protocol::batch::BYTES_MAX;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::QueryContext;
 use raft_actor::extension::Backlog;
-use raft_actor::state_machine::{ChangedTopics, KeyLimits};
+use raft_actor::internal::KeyLimits;
+use raft_actor::state_machine::ChangedTopics;
 use tokio::sync::Notify;
 
 use super::any_table::Tables;

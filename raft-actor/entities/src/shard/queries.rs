@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use raft_actor::extension::contain_panic;
+use raft_actor::internal::contain_panic;
 use raft_actor::{LogIndex, QueryContext};
 
 use super::any_table::{Place, answer, place_of, table_number};

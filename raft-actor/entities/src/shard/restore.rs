@@ -3,7 +3,8 @@
 //! Until its last step, the shard answers no call, sends and receives no message, and fires no timer. So a restore that has failed
 //! can begin again.
 
-use raft_actor::{ApplyContext, remote};
+use raft_actor::ApplyContext;
+use raft_actor::internal::remote;
 
 use super::any_table::{Place, table_number};
 use super::cut::Page;

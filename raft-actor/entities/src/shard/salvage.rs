@@ -19,7 +19,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_actor::{LogPosition, remote};
+use raft_actor::LogPosition;
+use raft_actor::internal::remote;
 use serde::{Deserialize, Serialize};
 
 use super::cut::{Exporter, Page};

@@ -6,7 +6,8 @@
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::sync::Arc;
 
-use raft_actor::{Snapshot, remote};
+use raft_actor::Snapshot;
+use raft_actor::internal::remote;
 use serde::{Deserialize, Serialize};
 
 use super::any_table::{AnyTable, SharedEntity, Tables, table_number};

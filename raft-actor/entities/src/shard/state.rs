@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use imbl::OrdSet;
 use raft_actor::QueryContext;
-use raft_actor::state_machine::KeyLimits;
+use raft_actor::internal::KeyLimits;
 use serde::{Deserialize, Serialize};
 
 use super::any_table::Tables;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use imbl::Vector;
-use raft_actor::extension::KeyTable;
+use raft_actor::internal::KeyTable;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::keyed_calls::{CallId, KeyedCalls, PAGE_BYTES};

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::collections::CollectionsWithin;
-use raft_actor::extension::{Backlog, Declaration, is_encoded_size_at_most};
+use raft_actor::extension::{Backlog, Declaration};
+use raft_actor::internal::CollectionsWithin;
+use raft_actor::internal::is_encoded_size_at_most;
+use raft_actor::internal::remote;
 use raft_actor::state_machine::decode_command;
-use raft_actor::{LogIndex, QueryContext, Snapshot, remote};
+use raft_actor::{LogIndex, QueryContext, Snapshot};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use actix::Message;
 use bytes::Bytes;
+use raft_actor::internal::remote;
 use raft_actor::messages::HandlesQuery;
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{Snapshot, remote, revision};
+use raft_actor::{Snapshot, revision};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::QueryContext;
-use raft_actor::extension::{contain_panic, with_date};
+use raft_actor::internal::{contain_panic, with_date};
 
 use super::any_table::{AnyEntity, EntityTimes, Place, place_of, table_number};
 use super::member::ShardCore;
@@ -169,7 +169,7 @@ impl ShardCore {
             let date = entity.times(ctx).first_date;
             Some(format!("{next:?} {date:?} {}", entity.count_due_dates(&with_date(*ctx, date))))
         };
-        raft_actor::remote::encode_request(self.ask(place, identify)?).ok()
+        raft_actor::internal::remote::encode_request(self.ask(place, identify)?).ok()
     }
 }
 

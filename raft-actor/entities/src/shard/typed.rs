@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::Hooks;
-use raft_actor::host::SalvagedState;
-use raft_actor::state_machine::{ChangedTopics, KeyLimits, decode_command};
-use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine, remote};
+use raft_actor::internal::KeyLimits;
+use raft_actor::internal::SalvagedState;
+use raft_actor::internal::remote;
+use raft_actor::state_machine::{ChangedTopics, decode_command};
+use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

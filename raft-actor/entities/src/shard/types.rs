@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use raft_actor::StateMachine;
-use raft_actor::remote::{self, Malformed};
+use raft_actor::internal::remote;
+use raft_actor::internal::remote::Malformed;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

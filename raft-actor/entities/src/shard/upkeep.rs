@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::state_machine::KeyLimits;
+use raft_actor::internal::KeyLimits;
 use raft_actor::{ApplyContext, QueryContext};
 
 use super::any_table::{SharedEntity, Tables};

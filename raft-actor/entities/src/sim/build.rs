@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::pending;
 use raft_simulator::Violation;
-use raft_simulator::programs::Program;
+use raft_simulator::internal::programs::Program;
 use tokio::task::spawn_local;
 
 use super::hosts::{FinalStep, Hosts, RunningHost};

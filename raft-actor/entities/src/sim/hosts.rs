@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use raft_actor::{GroupId, NodeId};
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 use tokio::sync::oneshot;
 

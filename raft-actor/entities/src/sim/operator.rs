@@ -6,8 +6,8 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::remote::GROUP;
-use raft_simulator::programs::World;
+use raft_actor::internal::remote::GROUP;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{FaultKind, Faults, Violation};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_actor::{GroupId, LogIndex, Role, Term};
 use raft_simulator::Violation;
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 

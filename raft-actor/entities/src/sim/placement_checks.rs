@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_actor::remote::GROUP;
+use raft_actor::internal::remote::GROUP;
 use raft_actor::{GroupId, NodeId, Role};
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{FaultKind, Violation};
 
 use super::hosts::Hosts;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_simulator::programs::NoMachine;
+use raft_simulator::internal::programs::NoMachine;
 use raft_simulator::{Faults, SimCluster};
 
 use crate::protocol::EntityOptions;

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_actor::NodeId;
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{FaultKind, InterceptAction, Violation};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;

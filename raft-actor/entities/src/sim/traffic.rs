@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::envelope::codec;
-use raft_actor::observer::Observer;
+use raft_actor::internal::observer::Observer;
 use raft_actor::{GroupId, Settings};
 use raft_simulator::{Failure, InterceptAction};
 

@@ -95,7 +95,7 @@ impl<T: EntityTypes> SimCaller<T> {
     /// [operator's handle](Self::admin) names the groups of the shards and of the directory.
     pub fn stall(&self, group: Option<GroupId>) {
         self.hosts.stalled.set(group);
-        self.hosts.has_stalled_directory.update(|before| before || group == Some(raft_actor::remote::GROUP));
+        self.hosts.has_stalled_directory.update(|before| before || group == Some(raft_actor::internal::remote::GROUP));
     }
 }
 

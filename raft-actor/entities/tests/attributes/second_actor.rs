@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::handle::{BuildStatus, CannotApplyCause};
+use raft_actor::handle::{BuildStatus, FaultCause};
 use raft_actor::nested::Tell;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{RaftAdmin, Snapshot};
@@ -284,7 +284,7 @@ async fn actor_that_moves_beneath_a_new_root_is_refused() -> Outcome {
     site.take_snapshots().await?;
     let moved = site.run::<NewRoot>(1, 2).await?;
     let halt = eventually_async("it halts", async || moved.status().cannot_apply.clone()).await;
-    assert_eq!(halt.cause, CannotApplyCause::ReplayDiffers, "{}", halt.reason);
+    assert_eq!(halt.cause, FaultCause::ReplayDiffers, "{}", halt.reason);
     assert!(halt.reason.contains("`chips`"), "{}", halt.reason);
     assert_eq!(site.run::<old::Bank>(1, 1).await?.buy().await?, 200);
     site.stop().await;

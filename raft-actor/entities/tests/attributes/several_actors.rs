@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use raft_actor::internal::remote::encode_request;
 use raft_actor::messages::HandlesCommand;
 use raft_actor::nested::Tell;
-use raft_actor::remote::encode_request;
 use raft_actor_entities::prelude::*;
 use raft_test_clusters::TcpCluster;
 use raft_transport::RemoteClient;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use raft_actor::internal::remote::encode_request;
 use raft_actor::messages::HandlesCommand;
-use raft_actor::remote::encode_request;
 use raft_actor::state_machine::decode_command;
 use raft_actor_entities::prelude::*;
 use serde::{Deserialize, Serialize};

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream;
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::Time;
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor_entities::EntityHost;
 use raft_actor_entities::prelude::*;
 

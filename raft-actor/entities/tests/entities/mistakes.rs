@@ -8,7 +8,7 @@ use actix::Message;
 use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use raft_actor::RaftAdmin;
-use raft_actor::handle::{CannotApplyCause, RepairOptions};
+use raft_actor::handle::{FaultCause, RepairOptions};
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{EntityHost, EntityTypes};
 use raft_test_support::wait::{eventually_async, wait_until};
@@ -180,9 +180,8 @@ async fn majority_outvotes_a_leader_whose_message_it_has_not_sent() -> Outcome {
     let members = futures_util::future::join_all(hosts.iter().map(member)).await;
     let account = |key: &str| hosts[0].entities().with_timeout(PATIENCE).entity::<LuckyAccount>(key);
     account("a").call(Pay("lucky".into())).await?;
-    let is_outvoted = |member: &RaftAdmin| {
-        member.status().cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::Diverged)
-    };
+    let is_outvoted =
+        |member: &RaftAdmin| member.status().cannot_apply.as_ref().is_some_and(|its| its.cause == FaultCause::Diverged);
     wait_until(|| members.iter().any(is_outvoted)).await;
     let healthy = members.iter().find(|member| !is_outvoted(member)).ok_or("two are a majority")?;
     assert_eq!(account("a").ask(Sum).await?, 0);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use actix::Message;
 use futures_util::future::try_join_all;
-use raft_actor::remote;
+use raft_actor::internal::remote;
 use raft_actor::transport::LocalNetwork;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::{AdminError, Done, EntityHost, Job, JobId};

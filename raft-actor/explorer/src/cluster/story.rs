@@ -88,7 +88,8 @@ impl Story {
     /// Adds a step of a core.
     pub(super) fn stepped(&mut self, before: &Raft, input: &Input, after: &Raft, effects: &[Effect]) {
         self.tell_effects(&before.into(), after, effects);
-        let events = raft_actor::events::of_step(before, input, Time::from_micros(self.at_us), after, effects);
+        let events =
+            raft_actor::internal::explore::of_step(before, input, Time::from_micros(self.at_us), after, effects);
         self.recording.extend(events.iter().map(|event| json!(event)));
     }
 

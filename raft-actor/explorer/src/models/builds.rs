@@ -13,7 +13,9 @@ mod log;
 mod member;
 mod recovery;
 
-use raft_actor::explored_builds::{ExploredEntry, ExploredGroup, ExploredPlan, ExploredReport, stop_rule};
+use raft_actor::internal::explore::explored_builds::{
+    ExploredEntry, ExploredGroup, ExploredPlan, ExploredReport, stop_rule,
+};
 
 use self::log::Log;
 use self::member::{Member, Process};

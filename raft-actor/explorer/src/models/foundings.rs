@@ -4,7 +4,7 @@
 //! disks are wiped, and their hosts start with the same options as before. Cores are left out: any host with entries may
 //! act as a leader, and a ghost variable says which cluster its entries belong to.
 
-use raft_actor::host::ExploredGate;
+use raft_actor::internal::explore::ExploredGate;
 use raft_actor_core::{Configuration, DirectoryId, LogIndex};
 
 use super::{System, require};

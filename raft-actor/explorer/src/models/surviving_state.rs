@@ -20,7 +20,7 @@ pub(crate) mod property;
 mod stories;
 mod truth;
 
-use raft_actor::handle::explored_checks::{ExploredDigest, ExploredPlace, ExploredVerdict};
+use raft_actor::internal::explore::explored_checks::{ExploredDigest, ExploredPlace, ExploredVerdict};
 
 use self::exceptions::{FlawedAnswer, Harm};
 use self::member::{LogEnd, Member};

@@ -259,8 +259,9 @@ fn options_of_the_application_come_from_its_variables() {
         #[arg(long)]
         mail_server: String,
     }
-    let server =
-        crate::Server::<_, ShopOptions>::with_options("my-shop", |_| Ok(raft_actor::test_counter::Counter::default()));
+    let server = crate::Server::<_, ShopOptions>::with_options("my-shop", |_| {
+        Ok(raft_actor::internal::test_counter::Counter::default())
+    });
     let read = |line: &str, variable: &str| {
         let read =
             server.read_config(line.split(' ').map(OsString::from).collect(), vec![(variable.into(), "mx".into())]);
@@ -275,8 +276,8 @@ fn options_of_the_application_come_from_its_variables() {
     }
 }
 
-fn plain_server() -> crate::Server<raft_actor::test_counter::Counter> {
-    crate::Server::new("shop", |_| Ok(raft_actor::test_counter::Counter::default()))
+fn plain_server() -> crate::Server<raft_actor::internal::test_counter::Counter> {
+    crate::Server::new("shop", |_| Ok(raft_actor::internal::test_counter::Counter::default()))
 }
 
 /// Returns the settings for HTTP of one node on 16 cores.
@@ -320,7 +321,7 @@ fn read_with<O: clap::Args + Send + Sync + 'static>(
     line: &str,
     variables: &[(&str, &str)],
 ) -> Result<(ValidatedConfig, O), ConfigError> {
-    let open = |_: &crate::NodeSetup<O>| Ok(raft_actor::test_counter::Counter::default());
+    let open = |_: &crate::NodeSetup<O>| Ok(raft_actor::internal::test_counter::Counter::default());
     let variables = variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
     crate::Server::with_options("shop", open)
         .read_config(line.split_whitespace().map(OsString::from).collect(), variables)

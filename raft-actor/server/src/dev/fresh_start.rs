@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use raft_actor::StartError;
-use raft_actor::log_storage::{DataDirectory, LogError};
+use raft_actor::internal::DataDirectory;
+use raft_actor::log_storage::LogError;
 
 use crate::application::Application;
 use crate::data_dir::{PENDING_RESTORE_FILE, PROGRAM_FILE, STATE_DIRECTORY};

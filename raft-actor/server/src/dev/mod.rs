@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use raft_actor::extension::accept_any_replay;
+use raft_actor::internal::accept_any_replay;
 use raft_actor::{HostBuilder, RaftHost};
 use serde_json::json;
 use tokio::sync::oneshot;

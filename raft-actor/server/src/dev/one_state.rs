@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use raft_actor::handle::{CannotApplyCause, NotCompared, RepairOptions, StateCheck, StateCheckError};
+use raft_actor::handle::{FaultCause, NotCompared, RepairOptions, StateCheck, StateCheckError};
 use raft_actor::{GroupId, RaftAdmin, Status};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -109,11 +109,11 @@ pub(super) fn members_of(slots: &[Arc<NodeSlot>]) -> Vec<RaftAdmin> {
 /// Returns whether a member has stopped applying the log for good. One that has diverged goes on.
 pub(super) fn is_halted(status: &Status) -> bool {
     let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
-    !matches!(cause, None | Some(CannotApplyCause::Diverged)) && !awaits_state(status)
+    !matches!(cause, None | Some(FaultCause::Diverged)) && !awaits_state(status)
 }
 
 /// Returns whether a member waits for the state of another one. All nodes of `dev` run, so that ends by itself.
 fn awaits_state(status: &Status) -> bool {
     let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
-    matches!(cause, Some(CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot))
+    matches!(cause, Some(FaultCause::AwaitsRepair | FaultCause::AwaitsSnapshot))
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor::Status;
-use raft_actor::extension::Remedy;
-use raft_actor::handle::{CannotApplyCause, UndecodableEntry};
+use raft_actor::handle::{Fault, FaultCause};
+use raft_actor::internal::Remedy;
 use serde_json::json;
 
 use super::one_state::{is_halted, members_of};
@@ -68,7 +68,7 @@ fn describe(status: &Status) -> Option<(Problem, String)> {
             format!("{}. The log's advice on raftctl and earlier builds is for production", describe_halt(entry));
         return Some((Problem::Halted, what));
     }
-    let is_outvoted = status.cannot_apply.as_ref().is_some_and(|entry| entry.cause == CannotApplyCause::Diverged);
+    let is_outvoted = status.cannot_apply.as_ref().is_some_and(|entry| entry.cause == FaultCause::Diverged);
     if is_outvoted || !status.diverged.is_empty() {
         let what = "the nodes have different states, and the log has the likely causes. Correct the program, and start it again";
         return Some((Problem::Diverged, what.to_owned()));
@@ -81,19 +81,19 @@ fn describe(status: &Status) -> Option<(Problem, String)> {
     Some((Problem::RefusedMigration, format!("{reason}. Correct the script, and start the program again")))
 }
 
-fn describe_halt(entry: &UndecodableEntry) -> String {
+fn describe_halt(entry: &Fault) -> String {
     let index = entry.index;
     match entry.cause {
-        CannotApplyCause::Undecodable => format!(
+        FaultCause::Undecodable => format!(
             "this build cannot load the data, so it serves nothing. It cannot decode entry {index}: {}. To keep the data, undo the \
              edit, or give new fields #[serde(default)]",
             entry.reason
         ),
-        CannotApplyCause::Panicked => format!(
+        FaultCause::Panicked => format!(
             "a handler has panicked at entry {index}, so the node serves nothing. To keep the data, correct the handler, and start \
              the program again"
         ),
-        CannotApplyCause::ReplayDiffers if entry.remedy() == Some(Remedy::AcceptLoss) => {
+        FaultCause::ReplayDiffers if entry.remedy() == Some(Remedy::AcceptLoss) => {
             format!("{}{}", entry.reason, options_for(entry.remedy()))
         }
         _ => format!(

@@ -9,7 +9,8 @@ use actix_web::http::header::ContentType;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use raft_actor::web::{is_foreign_page, support};
+use raft_actor::internal::web;
+use raft_actor::web::is_foreign_page;
 use raft_actor_entities::{AdminError, BackupSummary, EntityError};
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, refuse_if, timed_out};

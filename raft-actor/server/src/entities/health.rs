@@ -3,8 +3,9 @@
 use actix_web::web::{Payload, Query};
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::NodeId;
+use raft_actor::internal::web;
+use raft_actor::internal::web::{AdminRoute, Target};
 use raft_actor::web::bodies::CanStopAnswer;
-use raft_actor::web::support::{self, AdminRoute, Target};
 use raft_actor_entities::AdminError;
 use serde::Deserialize;
 use serde_json::json;

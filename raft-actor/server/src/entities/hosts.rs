@@ -6,9 +6,10 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::future::try_join_all;
 use raft_actor::NodeId;
+use raft_actor::internal::web;
+use raft_actor::internal::web::MembershipChange;
 use raft_actor::web::bodies::MembershipAnswer;
 use raft_actor::web::explained;
-use raft_actor::web::support::{self, MembershipChange};
 use raft_actor_entities::{AdminError, EntityAdmin};
 use tokio::time::{Instant, timeout_at};
 

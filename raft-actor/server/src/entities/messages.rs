@@ -3,7 +3,7 @@
 use actix_web::http::Method;
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
-use raft_actor::web::support;
+use raft_actor::internal::web;
 use serde_json::json;
 
 use super::requests::{admin_of, chosen_group, http_error, list_shards, refuse_if, timed_out};

@@ -8,8 +8,9 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use raft_actor::internal::web;
+use raft_actor::internal::web::{AdminRoute, Answer, Methods, Target};
 use raft_actor::web::bodies::SnapshotAnswer;
-use raft_actor::web::support::{self, AdminRoute, Answer, Methods, Target};
 use raft_actor::{HostBuilder, Metrics};
 use raft_actor_entities::{Entities, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::future::join;
-use raft_actor::web::support;
+use raft_actor::internal::web;
 use raft_actor::{Metrics, RaftAdmin};
 use raft_actor_entities::{ClusterView, EntityAdmin, ShardActivity, ShardPlacement, ShardProblem, ShardView};
 use serde_json::{Value, json};

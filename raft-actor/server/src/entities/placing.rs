@@ -2,8 +2,9 @@
 
 use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
+use raft_actor::internal::web;
+use raft_actor::internal::web::{AdminRoute, Target};
 use raft_actor::web::bodies::{TransferAnswer, TransferRequest};
-use raft_actor::web::support::{self, AdminRoute, Target};
 
 use super::requests::{TIMEOUT_MS_DEFAULT, admin_of, chosen_group, http_error, is_for_one_shard, refuse_if};
 use crate::http::bodies::{MoveAnswer, MoveRequest};

@@ -5,7 +5,7 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use futures_util::future::join_all;
 use raft_actor::RaftAdmin;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use raft_actor::web::explained;
 use raft_actor_entities::{AdminError, EntityAdmin};
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix_web::web;
-use raft_actor::web::support::JsonReader;
+use raft_actor::web::JsonReader;
 use serde::de::DeserializeOwned;
 
 use super::request_errors::InvalidRequest;

@@ -6,7 +6,7 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::future::{FutureExt, LocalBoxFuture, pending, select};
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -4,8 +4,8 @@ use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use futures_util::FutureExt;
 use raft_actor::RaftAdmin;
-use raft_actor::extension::{ErrorCode, Remedy};
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
+use raft_actor::internal::{ErrorCode, Remedy};
 use serde_json::Value;
 
 use super::chaos::NodeSlots;
@@ -71,7 +71,7 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
 /// Returns whether a request has failed because a member has halted or diverged.
 fn is_caused_by_state(code: Option<ErrorCode>, node: &RaftAdmin) -> bool {
     let cause = node.status().cannot_apply.as_ref().map(|entry| entry.cause);
-    let awaits_state = matches!(cause, Some(CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot));
+    let awaits_state = matches!(cause, Some(FaultCause::AwaitsRepair | FaultCause::AwaitsSnapshot));
     let is_running = node.stopped().now_or_never().is_none();
     matches!(code, Some(ErrorCode::CannotApply | ErrorCode::NodeStopped)) && is_running && !awaits_state
 }

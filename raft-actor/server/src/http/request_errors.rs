@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 use serde_json::json;
 
 use crate::access::Role;

@@ -5,7 +5,7 @@
 use std::sync::Once;
 
 use actix_web::HttpRequest;
-use raft_actor::web::support::retry_header;
+use raft_actor::internal::web::retry_header;
 
 use super::paths::{OnApplicationPort, for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;

@@ -11,8 +11,9 @@ use actix_web::http::header::{ALLOW, HeaderValue, LOCATION};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::StateMachine;
+use raft_actor::internal::web::{AdminRoute, Answer, Methods, add_route};
+use raft_actor::web::JsonError;
 use raft_actor::web::page;
-use raft_actor::web::support::{AdminRoute, Answer, JsonError, Methods, add_route};
 
 use super::paths::{OnApplicationPort, SCOPED_PAGE, within_scope};
 use super::request_errors::InvalidRequest;

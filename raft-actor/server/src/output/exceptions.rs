@@ -1,6 +1,6 @@
 //! The two callsites for which the log level does not decide.
 
-use raft_actor::extension::ApplySpan;
+use raft_actor::internal::ApplySpan;
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::Interest;
 use tracing::{Metadata, Subscriber};

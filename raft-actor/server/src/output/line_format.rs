@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
-use raft_actor::extension::{ApplySpan, Remedy};
+use raft_actor::internal::{ApplySpan, Remedy};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::field::VisitOutput;

@@ -1,7 +1,7 @@
 //! Tests the lines of the log.
 
 use log::Log;
-use raft_actor::extension::ApplySpan;
+use raft_actor::internal::ApplySpan;
 use tracing::subscriber::with_default;
 
 use super::*;
@@ -51,7 +51,7 @@ fn record_of_log_keeps_its_level_and_target() {
 #[test]
 fn options_follow_from_the_remedy_and_not_from_the_words() {
     let lines = logged("info", |_| {
-        tracing::warn!(target: "raft_actor::host", remedy = Some(raft_actor::extension::Remedy::Join.logged()), "wiped");
+        tracing::warn!(target: "raft_actor::host", remedy = Some(raft_actor::internal::Remedy::Join.logged()), "wiped");
         tracing::warn!(target: "raft_actor::host", "with an empty directory");
     });
     assert!(lines[0].ends_with("--join") && lines[1].ends_with("directory"), "{lines:?}");

@@ -11,8 +11,9 @@ use raft_actor::RaftHandle;
 use raft_actor::client::RequestError;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::handle::{Ask, Call};
+use raft_actor::internal::remote;
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_actor::remote::{self, LastSeenAnswer, ObservedAnswer};
+use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{QueryContext, RaftClient, ReadError, StateMachine, WriteError};
 use tokio::sync::Notify;
 

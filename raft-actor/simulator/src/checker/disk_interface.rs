@@ -8,7 +8,7 @@ use crate::durable::{PayloadKind, payload_hash};
 
 /// An entry on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StoredEntry<'a> {
+pub(crate) struct StoredEntry<'a> {
     /// The entry's term and index.
     pub position: LogPosition,
     /// Whether the entry is a no-op, a command or a configuration.
@@ -21,7 +21,7 @@ pub struct StoredEntry<'a> {
 
 impl<'a> StoredEntry<'a> {
     /// Returns this log entry in the form in which a disk should contain it.
-    pub fn of(position: LogPosition, payload: &'a Payload) -> Self {
+    pub(crate) fn of(position: LogPosition, payload: &'a Payload) -> Self {
         let (kind, content, configuration) = match payload {
             Payload::Noop => (PayloadKind::Noop, 0, None),
             Payload::Command(command) => (PayloadKind::Command, payload_hash(command), None),
@@ -32,7 +32,7 @@ impl<'a> StoredEntry<'a> {
 }
 
 /// The data that would survive a power loss now. It is read by code that is independent of the log.
-pub trait DurableData {
+pub(crate) trait DurableData {
     /// Returns the term and the vote.
     fn hard_state(&self) -> HardState;
     /// Returns the last entry that the newest snapshot covers.
@@ -55,7 +55,7 @@ pub trait DurableData {
 }
 
 /// The disks of all servers.
-pub trait Disks {
+pub(crate) trait Disks {
     /// Returns the disk of this server, if it has one.
     fn disk(&self, node: NodeId) -> Option<&dyn DurableData>;
 }

@@ -33,23 +33,13 @@ impl Checker {
     /// Begins a new history with the log of this disk, from which a node was recovered. No server may run. All other
     /// servers begin with empty disks. `is_damaged`: whether the disk had lost something before.
     ///
+    /// `applied` is the last entry that a state machine on disk has applied there. If the log has lost some of these entries, their
+    /// effects still count. The node must then start with a snapshot of this state, as [`started`](Self::started) checks.
+    ///
     /// # Errors
     /// If the log lacks a committed entry that the node had, or if it contains anything but its earlier entries and the
-    /// new configuration.
-    pub fn begin_new_history(&mut self, node: NodeId, disk: &dyn DurableData, is_damaged: bool) -> Verdict {
-        self.begin_new_history_with_state(node, disk, is_damaged, LogIndex::ZERO)
-    }
-
-    /// Like [`begin_new_history`](Self::begin_new_history), for a node whose state machine keeps its state on disk.
-    /// `applied` is the last entry that it has applied there.
-    ///
-    /// If the log has lost some of these entries, their effects still count. The node must then start with a snapshot of
-    /// this state, as [`started`](Self::started) checks.
-    ///
-    /// # Errors
-    /// As for [`begin_new_history`](Self::begin_new_history). Also if the state machine has applied an entry that was
-    /// not committed.
-    pub fn begin_new_history_with_state(
+    /// new configuration. Also if the state machine has applied an entry that was not committed.
+    pub(crate) fn begin_new_history(
         &mut self,
         node: NodeId,
         disk: &dyn DurableData,
@@ -156,7 +146,7 @@ impl Checker {
 
     /// Returns whether this entry is committed. After a recovery, this includes entries that the recovered node's state
     /// machine has applied but its log has lost.
-    pub fn is_committed(&self, position: LogPosition) -> bool {
+    pub(crate) fn is_committed(&self, position: LogPosition) -> bool {
         let in_state = self.known.kept_state.as_ref().is_some_and(|state| state.entries.contains(&position));
         in_state || self.known.commits.contains(position)
     }

@@ -56,11 +56,13 @@ use std::collections::BTreeMap;
 
 use raft_actor::Settings;
 use raft_actor::consensus::{Effect, Input, LogIndex, LogPosition, NodeId, Raft, Round, Term, Time};
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
-pub use disk_interface::{Disks, DurableData, StoredEntry};
+pub(crate) use disk_interface::{Disks, DurableData, StoredEntry};
 pub use rare_situations::RareSituationCounts;
-pub use violation::{Verdict, Violation};
+pub(crate) use violation::Verdict;
+pub use violation::Violation;
 
 use committed_entries::CommittedLog;
 use destroyed_groups::TombstoneProgress;
@@ -77,7 +79,7 @@ use violation::ensure;
 ///
 /// Call each method at the moment of the event that it describes. The first `Err` is final.
 #[derive(Debug, Default)]
-pub struct Checker {
+pub(crate) struct Checker {
     members: BTreeMap<NodeId, MemberRecord>,
     known: ClusterRecords,
     specification: specification::SpecificationCheck,
@@ -124,19 +126,14 @@ struct ClusterRecords {
 }
 
 impl Checker {
-    /// Creates a checker that has seen nothing yet. The contents of the disks at the first start are taken as given.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
     /// Returns whether this server is a voter in the last committed configuration.
-    pub fn is_voter(&self, node: NodeId) -> bool {
+    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
         self.known.is_voter(node)
     }
 
     /// Sets the true time, which no server knows. Only the checks of leases and quiescence, and
     /// [`RareSituationCounts`], depend on it.
-    pub fn at(&mut self, now: Time) {
+    pub(crate) fn at(&mut self, now: Time) {
         self.known.now = now;
     }
 
@@ -144,13 +141,13 @@ impl Checker {
     ///
     /// # Errors
     /// If the core does not start with the content of the disk, or if the disk has lost durable data.
-    pub fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn DurableData) -> Verdict {
+    pub(crate) fn started(&mut self, node: NodeId, raft: &Raft, disk: &dyn DurableData) -> Verdict {
         self.known.check_start(node, self.members.entry(node).or_default(), raft, disk)?;
         self.specification.started(node, raft)
     }
 
     /// Records that a server's process has ended. Does nothing if it was not running.
-    pub fn crashed(&mut self, node: NodeId) {
+    pub(crate) fn crashed(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             let run = member.run.take();
             member.covered = run.map_or(member.covered, |run| run.state.snapshot.index);
@@ -160,7 +157,7 @@ impl Checker {
     }
 
     /// Records that a server's disk was wiped. Its content and its promises no longer count.
-    pub fn wiped(&mut self, node: NodeId) {
+    pub(crate) fn wiped(&mut self, node: NodeId) {
         self.record_undetected_data_loss(node);
         if let Some(member) = self.members.get_mut(&node) {
             self.specification.wiped(node, member.had_suffrage);
@@ -185,7 +182,7 @@ impl Checker {
     }
 
     /// Records that a server was ordered to destroy its part of the group.
-    pub fn record_destroy_order(&mut self, node: NodeId) {
+    pub(crate) fn record_destroy_order(&mut self, node: NodeId) {
         self.members.entry(node).or_default().record_destroy_request();
     }
 
@@ -193,7 +190,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the destruction of the group is not durable on the server's disk.
-    pub fn check_destroyed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
+    pub(crate) fn check_destroyed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
         let is_durable = self.known.check_tombstone(node, self.members.entry(node).or_default(), disk)?;
         ensure!(
             "destroyed_is_durable",
@@ -206,13 +203,13 @@ impl Checker {
     }
 
     /// Returns whether this server has taken part in the group, and was not ordered to destroy it.
-    pub fn participates(&self, node: NodeId) -> bool {
+    pub(crate) fn participates(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.runs > 0 && member.tombstone == TombstoneProgress::None)
     }
 
     /// Records that a server's disk was damaged. The server may then start with less data, provided that it reports the
     /// damage.
-    pub fn damaged(&mut self, node: NodeId) {
+    pub(crate) fn damaged(&mut self, node: NodeId) {
         let member = self.members.entry(node).or_default();
         member.may_have_lost = true;
         member.was_ever_damaged = true;
@@ -236,22 +233,22 @@ impl Checker {
     }
 
     /// Returns whether this server runs and its disk reports no damage.
-    pub fn is_intact(&self, node: NodeId) -> bool {
+    pub(crate) fn is_intact(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.run.is_some() && member.durable.hard_state.damage.is_none())
     }
 
     /// Returns whether this server runs and is quiescent.
-    pub fn is_quiescent(&self, node: NodeId) -> bool {
+    pub(crate) fn is_quiescent(&self, node: NodeId) -> bool {
         self.members.get(&node).and_then(|member| member.run.as_ref()).is_some_and(|run| run.leadership.was_quiescent)
     }
 
     /// Returns whether this server runs.
-    pub fn is_running(&self, node: NodeId) -> bool {
+    pub(crate) fn is_running(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.run.is_some())
     }
 
     /// Records that a server will process `input`. `now` is the time by its own clock.
-    pub fn before(&mut self, node: NodeId, input: &Input, now: Time) {
+    pub(crate) fn before(&mut self, node: NodeId, input: &Input, now: Time) {
         if let Some(run) = self.members.get_mut(&node).and_then(|member| member.run.as_mut()) {
             run.cause = InputSummary::from_input(input);
             self.specification.before(node, input);
@@ -264,7 +261,7 @@ impl Checker {
     ///
     /// # Errors
     /// Returns the first violation that the checks find in this step.
-    pub fn after(&mut self, node: NodeId, raft: &Raft, effects: &[Effect], disks: &dyn Disks) -> Verdict {
+    pub(crate) fn after(&mut self, node: NodeId, raft: &Raft, effects: &[Effect], disks: &dyn Disks) -> Verdict {
         let Some(member) = self.members.get_mut(&node) else {
             ensure!("starts_with_what_is_durable", node, false, "n{node} takes a step, but was never started");
             return Ok(());
@@ -294,7 +291,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the message relies on state that is not durable, or makes a false claim.
-    pub fn check_sent_message(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
+    pub(crate) fn check_sent_message(&mut self, envelope: &Envelope, disks: &dyn Disks) -> Verdict {
         let tombstone = self.members.get(&envelope.from).map_or(TombstoneProgress::None, |member| member.tombstone);
         self.known.check_not_destroyed(envelope.from, tombstone, "sends messages")?;
         match &envelope.body {
@@ -328,7 +325,7 @@ impl Checker {
     /// # Errors
     /// If another server has applied a different command at this index or got a different response, or if this state
     /// machine has skipped earlier commands.
-    pub fn applied(&mut self, node: NodeId, position: LogPosition, command: u64, response: u64) -> Verdict {
+    pub(crate) fn applied(&mut self, node: NodeId, position: LogPosition, command: u64, response: u64) -> Verdict {
         self.known.watches_machines = true;
         let member = self.members.entry(node).or_default();
         let progress = match (&mut member.run, self.known.beginning_of_history(node)) {
@@ -345,7 +342,7 @@ impl Checker {
 
     /// Records the answer of the state machine to the command at `index`. `bytes` returns its size, and is called only
     /// if it is needed.
-    pub fn answered(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
+    pub(crate) fn answered(&mut self, index: LogIndex, bytes: impl FnOnce() -> u64) {
         self.known.sessions.record_answer(index, bytes);
     }
 
@@ -354,12 +351,12 @@ impl Checker {
     ///
     /// # Errors
     /// If the log does not show that the session had expired.
-    pub fn check_session_expired(&self, client: &str, sequence: u64) -> Verdict {
+    pub(crate) fn check_session_expired(&self, client: &str, sequence: u64) -> Verdict {
         self.known.check_expired(client, sequence)
     }
 
     /// Records that a server's state machine has opened its own state on disk, whose last command is at `index`.
-    pub fn record_opened_state(&mut self, node: NodeId, index: LogIndex) {
+    pub(crate) fn record_opened_state(&mut self, node: NodeId, index: LogIndex) {
         self.known.watches_machines = true;
         let member = self.members.entry(node).or_default();
         member.held = Some(index);
@@ -371,7 +368,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the loaded state is older than the state machine's previous state.
-    pub fn loaded(&mut self, node: NodeId, index: LogIndex) -> Verdict {
+    pub(crate) fn loaded(&mut self, node: NodeId, index: LogIndex) -> Verdict {
         self.known.watches_machines = true;
         self.known.check_load_is_not_older(node, self.members.entry(node).or_default(), index)
     }
@@ -380,7 +377,7 @@ impl Checker {
     ///
     /// # Errors
     /// If the disk has lost durable data, or contains data that no member has written.
-    pub fn durable_changed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
+    pub(crate) fn durable_changed(&mut self, node: NodeId, disk: &dyn DurableData) -> Verdict {
         match self.members.get_mut(&node) {
             Some(member) if member.runs > 0 => self.known.check_disk(node, member, disk),
             // There is nothing to compare with before the server has started for the first time.
@@ -392,7 +389,7 @@ impl Checker {
     ///
     /// # Errors
     /// Returns the first violation that the checks find on any disk or in the committed entries.
-    pub fn recheck(&self, disks: &dyn Disks) -> Verdict {
+    pub(crate) fn recheck(&self, disks: &dyn Disks) -> Verdict {
         self.known.recheck_commits()?;
         for (node, member) in self.members.iter().filter(|(_, member)| member.runs > 0) {
             if let Some(disk) = disks.disk(*node) {
@@ -403,12 +400,12 @@ impl Checker {
     }
 
     /// Returns how often each rare situation has occurred.
-    pub fn situations(&self) -> &RareSituationCounts {
+    pub(crate) fn situations(&self) -> &RareSituationCounts {
         &self.known.situations.seen
     }
 
     /// Returns the last committed entry, as far as any server has known.
-    pub fn committed(&self) -> LogPosition {
+    pub(crate) fn committed(&self) -> LogPosition {
         self.known.commits.last()
     }
 }

@@ -47,7 +47,7 @@ impl fmt::Display for Violation {
 impl std::error::Error for Violation {}
 
 /// The result of a check.
-pub type Verdict = Result<(), Violation>;
+pub(crate) type Verdict = Result<(), Violation>;
 
 /// Returns a violation with this invariant, node and message, unless the condition holds.
 macro_rules! ensure {

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use raft_actor::clock::Clock;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{GroupId, NodeId, Placement, RaftHandle, RaftHost, StartError, StopReason};
 
 use super::clients::Journal;

@@ -72,7 +72,7 @@ fn bit_flip_healed_by_dirty_page_is_gone_at_start() {
 #[test]
 fn unhealed_bit_flip_is_seen_at_start() {
     let (disk, mut readers) = flipped_under_a_dirty_page();
-    disk.crash_machine_keeping(raft_actor::log_storage::sim_disk::KeepUnsynced::Nothing);
+    disk.crash_machine_keeping(raft_actor::internal::sim_disk::KeepUnsynced::Nothing);
     assert!(readers.reread(NODE).is_err());
     assert!(!readers.is_damaged(NODE), "it is read from now on");
 }

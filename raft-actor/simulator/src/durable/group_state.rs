@@ -32,7 +32,7 @@ pub struct DurableEntry {
 }
 
 /// Returns a hash of a payload. The hashes of two different payloads are equal with a probability of 2^-32.
-pub fn payload_hash(payload: &[u8]) -> u64 {
+pub(crate) fn payload_hash(payload: &[u8]) -> u64 {
     (payload.len() as u64) << 32 | u64::from(crc32fast::hash(payload))
 }
 

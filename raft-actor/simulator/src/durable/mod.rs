@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft_actor::consensus::GroupId;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 
 mod applied_index;
 mod group_state;
@@ -29,9 +29,9 @@ mod snapshots;
 mod tests;
 
 pub(crate) use self::applied_index::applied_on_disk;
-pub use self::group_state::{DurableEntry, DurableState, PayloadKind, payload_hash};
-pub use self::segment_reader::{RecordContent, RecordLocation};
-pub use self::snapshots::{DurableSnapshot, SnapshotReader};
+pub(crate) use self::group_state::{DurableState, PayloadKind, payload_hash};
+pub(crate) use self::segment_reader::{RecordContent, RecordLocation};
+pub(crate) use self::snapshots::SnapshotReader;
 
 use self::segment_reader::{GroupStates, SegmentCursor, SegmentFormatError, segment_number};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crc32fast::Hasher;
 use raft_actor::consensus::{Configuration, GroupId, LogIndex, LogPosition, Term};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 use serde::Deserialize;
 
 use super::segment_reader::SegmentFormatError;
@@ -28,7 +28,7 @@ const END: u32 = 3;
 
 /// A snapshot that would survive a power loss now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DurableSnapshot {
+pub(crate) struct DurableSnapshot {
     /// The last log entry that the snapshot covers.
     pub position: LogPosition,
     /// The configuration in force at that entry.
@@ -65,7 +65,7 @@ struct SnapshotName {
 
 /// Reads the durable snapshots of one group on one node, and follows their changes.
 #[derive(Debug)]
-pub struct SnapshotReader {
+pub(crate) struct SnapshotReader {
     disk: SimDisk,
     directory: PathBuf,
     group: GroupId,
@@ -75,22 +75,22 @@ pub struct SnapshotReader {
 
 impl SnapshotReader {
     /// Creates a reader for the snapshots in `directory`, which need not exist yet. It has read nothing.
-    pub fn new(disk: SimDisk, directory: impl Into<PathBuf>, group: GroupId) -> Self {
+    pub(crate) fn new(disk: SimDisk, directory: impl Into<PathBuf>, group: GroupId) -> Self {
         Self { disk, directory: directory.into(), group, version: 0, newest: None }
     }
 
     /// Returns the newest durable snapshot, as it was last read.
-    pub fn newest(&self) -> Option<&DurableSnapshot> {
+    pub(crate) fn newest(&self) -> Option<&DurableSnapshot> {
         self.newest.as_ref().map(|(_, snapshot)| snapshot)
     }
 
     /// Returns the file of the newest durable snapshot.
-    pub fn newest_file(&self) -> Option<&Path> {
+    pub(crate) fn newest_file(&self) -> Option<&Path> {
         self.newest.as_ref().map(|(path, _)| &**path)
     }
 
     /// Returns whether the newest durable snapshot, if any, is unchanged since it was read.
-    pub fn is_sound(&self) -> bool {
+    pub(crate) fn is_sound(&self) -> bool {
         let is_same = |path: &Path, bytes: &[u8], known| decode_snapshot(path, bytes, self.group).as_ref() == Ok(known);
         self.newest.as_ref().is_none_or(|(path, known)| {
             self.disk.with_durable(path, |bytes| is_same(path, bytes, known)).unwrap_or(false)
@@ -101,7 +101,7 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// If a file has the name of a complete snapshot, but does not contain one.
-    pub fn follow(&mut self) -> Result<bool, DiskFormatError> {
+    pub(crate) fn follow(&mut self) -> Result<bool, DiskFormatError> {
         let synced = self.disk.synced_since(self.version);
         self.version = synced.version;
         if !synced.names && !synced.emptied && !synced.files.iter().any(|path| self.is_complete_snapshot(path)) {

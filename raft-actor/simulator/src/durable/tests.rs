@@ -1,3 +1,4 @@
+use super::group_state::DurableEntry;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -8,8 +9,8 @@ use raft_actor::consensus::{
     Configuration, DamageId, DirectoryId, Entries, Entry, HardState, LogIndex, LogPosition, LogWrite, NodeId, Payload,
     Term,
 };
+use raft_actor::internal::sim_disk::KeepUnsynced;
 use raft_actor::log_storage::contract::ExpectedLog;
-use raft_actor::log_storage::sim_disk::KeepUnsynced;
 use raft_actor::log_storage::{GroupWrite, LogError, LogStorage, Wal, WalOptions};
 
 use super::log_format::record_at;

@@ -87,7 +87,7 @@ impl ClusterChecks {
         &self,
         (group, node): GroupMemberKey,
         index: LogIndex,
-        given: raft_actor::extension::DateAndSeed,
+        given: raft_actor::internal::DateAndSeed,
     ) {
         let state = &mut *self.lock_state();
         let verdict = state.group_checks(group).oracle.dates.record(node, index, given);

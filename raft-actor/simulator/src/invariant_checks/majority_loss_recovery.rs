@@ -1,7 +1,7 @@
 //! Restarts the checks with a new history, after a server was recovered from the loss of the majority.
 
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, NodeId};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use super::{ClusterChecks, GroupDiskReaders, unreadable_log_violation};
 use crate::checker::DurableData as _;
@@ -39,7 +39,7 @@ impl ClusterChecks {
         let has_replaced_commits = kept.is_some_and(|kept| !case.checker.is_committed(kept));
         let verdict = read.and_then(|()| match (case.disks.reader(node), source) {
             (Some(disk), RecoverySource::OwnDisk { above }) => {
-                case.checker.begin_new_history_with_state(node, disk, is_damaged, applied)?;
+                case.checker.begin_new_history(node, disk, is_damaged, applied)?;
                 case.checker.continue_above(node, disk, above)
             }
             (Some(disk), RecoverySource::Backup(end)) => {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use raft_actor::clock::TimeSource as _;
 use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft, ReadKind, Role};
 use raft_actor::envelope::Envelope;
-use raft_actor::observer::Observer;
+use raft_actor::internal::clock::TimeSource as _;
+use raft_actor::internal::observer::Observer;
 
 use super::{ClusterChecks, ObservedState, unreadable_log_violation};
 use crate::virtual_time::NodeClock;

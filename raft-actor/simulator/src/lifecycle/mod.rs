@@ -21,7 +21,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use crate::checker::Violation;
 use crate::event_loop::Engine;

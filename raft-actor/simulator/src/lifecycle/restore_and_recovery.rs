@@ -6,9 +6,11 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::task::Poll;
 
-use raft_actor::backup::{BackupFile, BackupStream, BackupWriter, NewCluster, restore_on};
+use raft_actor::backup::BackupWriter;
+use raft_actor::backup::{BackupFile, BackupStream, NewCluster};
 use raft_actor::consensus::{LogIndex, NodeId};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::internal::backup::restore_on;
+use raft_actor::internal::sim_disk::SimDisk;
 
 use super::{LifecycleEvent, OperatorRequest, VOTERS_MIN};
 use crate::checker::Violation;

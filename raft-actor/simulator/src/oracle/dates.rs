@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft_actor::consensus::{LogIndex, NodeId};
-use raft_actor::extension::DateAndSeed;
+use raft_actor::internal::DateAndSeed;
 
 use crate::checker::{Verdict, Violation};
 

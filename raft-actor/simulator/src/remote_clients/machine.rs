@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use raft_actor::clock::Clock;
 use raft_actor::consensus::{GroupId, NodeId, Time};
-use raft_actor::envelope::{Body, Envelope};
-use raft_actor::remote::ClientNotice;
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::remote::ClientNotice;
 use raft_actor::transport::{ClientRequest, FlowControlCredit};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 

@@ -13,9 +13,9 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use raft_actor::Settings;
-use raft_actor::clock::Clock;
 use raft_actor::consensus::{GroupId, NodeId};
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::clock::Clock;
+use raft_actor::internal::test_counter::Counter;
 use tokio::task::{AbortHandle, LocalSet};
 
 use super::machine::address_of;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::client::RequestError;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 use raft_actor::{GroupId, RaftClient};
 
 use super::{ClientMachine, ClientPlan, RemoteClients};

@@ -37,7 +37,10 @@ struct ScriptedCluster {
 impl ScriptedCluster {
     /// Requests 1, 2 and 3 add 5, 6 and 7 at the indexes 10, 20 and 30. The oracle and the replay get the true results.
     fn new() -> Self {
-        let mut cluster = Self { oracle: Oracle::default(), replay: ReplayChecker::new(SumMachine::default) };
+        let mut cluster = Self {
+            oracle: Oracle::default(),
+            replay: ReplayChecker::with_factory(MachineFactory::InMemory(SumMachine::default)),
+        };
         for (request, add, sum) in [(1, 5, 50), (2, 6, 170), (3, 7, 380)] {
             cluster.apply_request(request, add, sum).unwrap();
         }
@@ -141,7 +144,7 @@ impl StateMachine for FakeDurableMachine {
 
 #[test]
 fn machine_with_initial_state_is_not_replayed() {
-    let mut replay = ReplayChecker::new(|| FakeDurableMachine);
+    let mut replay = ReplayChecker::with_factory(MachineFactory::InMemory(|| FakeDurableMachine));
     let mut oracle = Oracle::default();
     oracle.called(1, 1, RequestKind::Write);
     replay.called(1, &Request::Write(()));

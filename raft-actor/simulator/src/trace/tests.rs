@@ -39,7 +39,7 @@ fn trace_prints_events_like_golden_scripts() {
             "13.000000s n1 crashes",
         ]
     );
-    assert_eq!(trace.events(), 5);
+    assert_eq!(trace.events, 5);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use raft_actor::recovery::recover_past_fatal_entry;
+use raft_actor::internal::recovery::recover_past_fatal_entry;
 
 use crate::cluster::{Cluster, command, with_schema};
 

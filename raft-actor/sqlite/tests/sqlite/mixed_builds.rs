@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::prelude::*;
 use raft_actor::state_machine::Preamble;
 use raft_actor::{HostBuilder, OnDisk, WriteError, revision};
@@ -294,7 +294,7 @@ async fn call_is_refused_once_all_members_have_halted_at_it() {
         cluster.hosts.stop(1).await;
         for node in cluster.hosts.running.values() {
             let cause = || node.status().cannot_apply.as_ref().map(|entry| entry.cause);
-            wait_until(|| cause() == Some(CannotApplyCause::AwaitsSnapshot)).await;
+            wait_until(|| cause() == Some(FaultCause::AwaitsSnapshot)).await;
         }
         cluster.restart(1, new).await;
         assert_eq!(orders_after_migration(&cluster).await, "1");

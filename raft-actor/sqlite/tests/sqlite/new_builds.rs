@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_actor::prelude::*;
 use raft_actor_sqlite::{Function, Sqlite, Statement};
 use raft_test_support::wait::{eventually_async, wait_until};
@@ -89,7 +89,7 @@ async fn only_database_that_is_emptied_with_an_edit_waits_for_the_earlier_build(
     for _ in 0..2 {
         cluster.restart(1, shop::<5>()).await;
         let halt = eventually_async("it halts", async || cluster.node(1).status().cannot_apply.clone()).await;
-        assert_eq!(halt.cause, CannotApplyCause::ReplayDiffers);
+        assert_eq!(halt.cause, FaultCause::ReplayDiffers);
         assert!(halt.reason.contains("Start the earlier build"), "{}", halt.reason);
     }
     cluster.adjust = |host| host;

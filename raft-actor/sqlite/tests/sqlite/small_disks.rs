@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{env, fs, io, thread};
 
 use raft_actor::consensus::DiskSpace;
-use raft_actor::log_storage::disk::{Disk, RealDisk};
+use raft_actor::internal::disk::{Disk, RealDisk};
 use raft_actor::{ApplyContext, DesiredMembership, OnDisk, Records, StateMachine, WriteError, revision};
 use raft_actor_sqlite::{Sqlite, Statement};
 use raft_test_support::wait::{Patience, wait_until};

@@ -67,7 +67,7 @@ pub trait HostedJob: Send + Sync {
     fn forget_result(&self);
 }
 
-/// The workers of one group on its host, or those of the host's [extension](crate::host::HostExtension::workers).
+/// The workers of one group on its host, or those of the host's [extension](crate::internal::HostExtension::workers).
 #[derive(Debug, Default)]
 pub struct Workers {
     grace: Duration,

@@ -11,9 +11,9 @@
 //! | [`ClientSession`] | the numbers of commands, which attempts may open the session, and when it needs a new name |
 //!
 //! ```
-//! use raft_actor::client::engine::{Attempts, Next, Repetition, Route};
+//! use raft_actor::internal::engine::{Attempts, Next, Repetition, Route};
 //! use raft_actor::consensus::Time;
-//! use raft_actor::envelope::ForwardError;
+//! use raft_actor::internal::body::ForwardError;
 //!
 //! let mut attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
 //! attempts.begin(Time::ZERO);

@@ -34,7 +34,7 @@ pub enum Repetition {
 pub enum Route {
     /// Over an open connection or a node's own queue, which deliver each attempt at most once.
     Connection,
-    /// As [messages between hosts](crate::host::HostExtension::send), which may arrive twice, and are also sent to hosts
+    /// As [messages between hosts](crate::internal::HostExtension::send), which may arrive twice, and are also sent to hosts
     /// that are down.
     BetweenHosts,
 }

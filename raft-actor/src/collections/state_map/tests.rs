@@ -1,3 +1,4 @@
+use crate::collections::search::CollectionsWithin;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -10,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Bound, StateMap};
-use crate::collections::{CollectionsWithin, Feed};
+use crate::collections::Feed;
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
 use crate::encoding::{

@@ -1,6 +1,6 @@
 //! Encodes an [`Envelope`] as bytes, and decodes it.
 //!
-//! Every message is one [frame]. The frame holds the message's kind. The header holds the small fields, in MessagePack
+//! Every message is one frame. The frame holds the message's kind. The header holds the small fields, in MessagePack
 //! with named fields, so that an older build can skip fields that it does not know. Entries, requests and snapshot
 //! chunks follow the header as raw bytes, because passing a 256-byte command through serde would take more time than
 //! all other steps of sending it.
@@ -21,7 +21,7 @@ use super::{Body, Envelope, Forward, ForwardKind, ForwardReply};
 
 mod entries;
 mod forward;
-pub mod frame;
+pub(crate) mod frame;
 mod payload;
 mod snapshot;
 

@@ -7,7 +7,7 @@ use raft_actor_core::{Configuration, Term};
 
 use super::*;
 use crate::builds::{BuildId, Release};
-use crate::callers::CannotApplyCause;
+use crate::callers::FaultCause;
 use crate::host::MemberOptions;
 
 struct Case {
@@ -142,8 +142,8 @@ fn diverged_member_serves_nothing_and_diverged_standby_offers_no_state() {
         &[
             (&[STRICT], (None, None)),
             (&[DIVERGED], (None, None)),
-            (&[DIVERGED, STRICT], (Some(CannotApplyCause::Diverged), None)),
-            (&[DIVERGED, |case| case.traits.is_strict = true], (Some(CannotApplyCause::Diverged), None)),
+            (&[DIVERGED, STRICT], (Some(FaultCause::Diverged), None)),
+            (&[DIVERGED, |case| case.traits.is_strict = true], (Some(FaultCause::Diverged), None)),
             (&[STANDBY, STRICT], (None, Some(loaded))),
             (&[STANDBY, STRICT, DIVERGED], (None, Some(LoadOutcome::Diverged))),
         ],

@@ -7,7 +7,7 @@
 //! choices come from a seed.
 //!
 //! ```
-//! use raft_actor::log_storage::sim_disk::SimDisk;
+//! use raft_actor::internal::sim_disk::SimDisk;
 //! use raft_actor::log_storage::{GroupWrite, LogStorage, Wal, WalOptions};
 //! use raft_actor::consensus::{HardState, Term};
 //!

@@ -173,6 +173,7 @@ impl Wal {
     ///
     /// # Errors
     /// Fails for the same reasons as [`open`](Self::open).
+    #[doc(hidden)]
     pub fn open_on(disk: Arc<dyn Disk>, directory: impl Into<PathBuf>, options: WalOptions) -> Result<Self, LogError> {
         let files = WalDirectory::open(disk, directory.into())?;
         let opened = match open::open(&files, &options) {

@@ -18,24 +18,24 @@
 use raft_actor_core::LogIndex;
 
 use crate::builds::{LoadOutcome, StandbyProgress};
-use crate::handle::{CannotApplyCause, UndecodableEntry};
+use crate::handle::{Fault, FaultCause};
 
 /// What a member knows of its state machine. In every state, the member votes, stores the log and forwards writes.
 #[derive(Debug)]
 pub(in crate::node) enum Service {
     Serving,
     /// It applies the log, but a check has found that most voters have another state.
-    Diverged(Box<UndecodableEntry>),
+    Diverged(Box<Fault>),
     /// It has halted before the entry of a repair, and needs the state of that repair's source.
-    AwaitsRepair(Box<UndecodableEntry>),
+    AwaitsRepair(Box<Fault>),
     /// It has halted before a command that another build may apply in another way, and needs a snapshot that covers the command.
-    AwaitsSnapshot(Box<UndecodableEntry>),
+    AwaitsSnapshot(Box<Fault>),
     /// It has halted before a command that its build cannot decode.
-    Undecodable(Box<UndecodableEntry>),
+    Undecodable(Box<Fault>),
     /// It has halted because its replay has not reached a recorded state, or its snapshot has lost values.
-    ReplayDiffers(Box<UndecodableEntry>),
+    ReplayDiffers(Box<Fault>),
     /// It has halted because a handler has panicked.
-    Panicked(Box<UndecodableEntry>),
+    Panicked(Box<Fault>),
     /// Another build is in charge, and the state machine has followed the log this far.
     Standby(Box<StandbyProgress>),
     /// The state machine of a standby has taken charge. The member acts as a standby until it [resumes](Self::resume).
@@ -58,13 +58,13 @@ pub(in crate::node) enum WayPastRepair<'a> {
     /// It will never reach the entry, so it has to be told to fetch the state.
     ByFetching,
     /// No state can help, because its build cannot decode this entry.
-    None(&'a UndecodableEntry),
+    None(&'a Fault),
 }
 
 /// The changes of the state.
 impl Service {
     /// Returns the state of a member that starts as a standby, or with an entry that it cannot apply, or with neither.
-    pub(in crate::node) fn at_start(standby: Option<StandbyProgress>, cannot_apply: Option<UndecodableEntry>) -> Self {
+    pub(in crate::node) fn at_start(standby: Option<StandbyProgress>, cannot_apply: Option<Fault>) -> Self {
         match (standby, cannot_apply) {
             (Some(progress), _) => Self::Standby(Box::new(progress)),
             (None, Some(entry)) => Self::stopped_at(entry),
@@ -72,15 +72,15 @@ impl Service {
         }
     }
 
-    fn stopped_at(entry: UndecodableEntry) -> Self {
+    fn stopped_at(entry: Fault) -> Self {
         let entry = Box::new(entry);
         match entry.cause {
-            CannotApplyCause::Diverged => Self::Diverged(entry),
-            CannotApplyCause::AwaitsRepair => Self::AwaitsRepair(entry),
-            CannotApplyCause::AwaitsSnapshot => Self::AwaitsSnapshot(entry),
-            CannotApplyCause::Undecodable => Self::Undecodable(entry),
-            CannotApplyCause::ReplayDiffers => Self::ReplayDiffers(entry),
-            CannotApplyCause::Panicked => Self::Panicked(entry),
+            FaultCause::Diverged => Self::Diverged(entry),
+            FaultCause::AwaitsRepair => Self::AwaitsRepair(entry),
+            FaultCause::AwaitsSnapshot => Self::AwaitsSnapshot(entry),
+            FaultCause::Undecodable => Self::Undecodable(entry),
+            FaultCause::ReplayDiffers => Self::ReplayDiffers(entry),
+            FaultCause::Panicked => Self::Panicked(entry),
         }
     }
 
@@ -89,7 +89,7 @@ impl Service {
     }
 
     /// The state machine has halted or diverged at this entry.
-    pub(in crate::node) fn stop_at(&mut self, entry: UndecodableEntry) {
+    pub(in crate::node) fn stop_at(&mut self, entry: Fault) {
         let stop = Self::stopped_at(entry);
         *self = if self.is_standby() {
             Self::StoppedStandby { stop: Box::new(stop), progress: self.copy_progress() }
@@ -167,7 +167,7 @@ impl Service {
     }
 
     /// Returns the fault that the status and the errors of callers name.
-    pub(in crate::node) fn cannot_apply(&self) -> Option<&UndecodableEntry> {
+    pub(in crate::node) fn cannot_apply(&self) -> Option<&Fault> {
         match self {
             Self::Serving => None,
             Self::Diverged(entry) | Self::AwaitsRepair(entry) | Self::AwaitsSnapshot(entry) => Some(entry),
@@ -184,13 +184,13 @@ impl Service {
     }
 
     /// Returns the [fault](Self::cannot_apply), if it has this cause.
-    pub(in crate::node) fn fault_of(&self, cause: CannotApplyCause) -> Option<&UndecodableEntry> {
+    pub(in crate::node) fn fault_of(&self, cause: FaultCause) -> Option<&Fault> {
         let entry = self.cannot_apply()?;
         if entry.cause == cause { Some(entry) } else { None }
     }
 
     pub(in crate::node) fn has_diverged(&self) -> bool {
-        self.fault_of(CannotApplyCause::Diverged).is_some()
+        self.fault_of(FaultCause::Diverged).is_some()
     }
 
     /// Returns the text that tells an operator why the state machine applies nothing.

@@ -2,10 +2,10 @@ use raft_actor_core::LogIndex;
 
 use super::{Condition, Service, StopProgress};
 use crate::builds::{LoadOutcome, StandbyProgress};
-use crate::handle::{CannotApplyCause, UndecodableEntry};
+use crate::handle::{Fault, FaultCause};
 
-fn entry(cause: CannotApplyCause) -> UndecodableEntry {
-    UndecodableEntry::new(cause, LogIndex::new(5), "a reason")
+fn entry(cause: FaultCause) -> Fault {
+    Fault::new(cause, LogIndex::new(5), "a reason")
 }
 
 fn progress() -> StandbyProgress {
@@ -28,7 +28,7 @@ fn standby_serves_only_when_the_member_resumes() {
 fn standby_that_halts_before_it_resumes_shows_both() {
     let mut service = Service::at_start(Some(progress()), None);
     service.take_charge();
-    service.stop_at(entry(CannotApplyCause::Panicked));
+    service.stop_at(entry(FaultCause::Panicked));
     service.stand_by(progress());
     assert!(service.is_standby() && service.has_fault());
     assert!(!service.may_give_state());
@@ -38,14 +38,14 @@ fn standby_that_halts_before_it_resumes_shows_both() {
 
 #[test]
 fn halted_member_is_not_resumed_by_the_charge_of_a_snapshot() {
-    let mut service = Service::at_start(None, Some(entry(CannotApplyCause::AwaitsRepair)));
+    let mut service = Service::at_start(None, Some(entry(FaultCause::AwaitsRepair)));
     service.take_charge();
-    assert!(service.fault_of(CannotApplyCause::AwaitsRepair).is_some());
+    assert!(service.fault_of(FaultCause::AwaitsRepair).is_some());
 }
 
 #[test]
 fn leader_that_cannot_decode_proposes_only_if_it_needs_no_state() {
-    let mut condition = Condition::new(Service::at_start(None, Some(entry(CannotApplyCause::Undecodable))));
+    let mut condition = Condition::new(Service::at_start(None, Some(entry(FaultCause::Undecodable))));
     assert!(condition.may_propose(false));
     assert!(!condition.may_propose(true));
     condition.builds.is_on = true;

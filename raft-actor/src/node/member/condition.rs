@@ -5,7 +5,7 @@ use raft_actor_core::{Input, LogPosition, MachineInput, SnapshotInput};
 use super::Member;
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::EventKind;
-use crate::handle::{CannotApplyCause, UndecodableEntry};
+use crate::handle::{Fault, FaultCause};
 use crate::node::Turn;
 use crate::node::snapshot_fetch::Fetched;
 use crate::remedy::Remedy;
@@ -54,7 +54,7 @@ impl Member {
     }
 
     /// The member continues as a follower, because its log and its vote are still useful.
-    pub(super) fn stop_serving(&mut self, entry: UndecodableEntry, turn: &mut Turn) {
+    pub(super) fn stop_serving(&mut self, entry: Fault, turn: &mut Turn) {
         self.change_condition().service.stop_at(entry.clone());
         let cx = context!(self, turn);
         let node = cx.node();
@@ -62,12 +62,12 @@ impl Member {
         let index = entry.index;
         let explanation = entry.explanation();
         match entry.cause {
-            CannotApplyCause::Undecodable => tracing::error!(%node, %group, %index,
+            FaultCause::Undecodable => tracing::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
-            CannotApplyCause::ReplayDiffers | CannotApplyCause::Diverged | CannotApplyCause::Panicked => {
+            FaultCause::ReplayDiffers | FaultCause::Diverged | FaultCause::Panicked => {
                 tracing::error!(%node, %group, %index, remedy = entry.remedy().map(Remedy::logged), "{explanation}")
             }
-            CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot => {
+            FaultCause::AwaitsRepair | FaultCause::AwaitsSnapshot => {
                 tracing::warn!(%node, %group, %index, "{explanation}");
                 self.parts.snapshot_fetch().fetch_from_any(cx, index);
             }
@@ -84,7 +84,7 @@ impl Member {
     }
 
     /// The member still serves nothing for the same cause, but there is another way on.
-    pub(super) fn change_advice(&mut self, entry: UndecodableEntry) {
+    pub(super) fn change_advice(&mut self, entry: Fault) {
         let node = self.links.streams.node;
         let group = self.links.streams.group;
         tracing::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);

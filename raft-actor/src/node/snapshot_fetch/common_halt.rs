@@ -1,5 +1,5 @@
 //! Ends the wait for a snapshot if no member can give one, because all have
-//! [halted](crate::extension::Nesting::halt_until_snapshot) at the same command.
+//! [halted](crate::internal::Nesting::halt_until_snapshot) at the same command.
 //!
 //! That happens if the last member of an earlier build is upgraded before it has applied the command, or if all are rolled back before that.
 //!
@@ -10,7 +10,7 @@
 use raft_actor_core::{LogIndex, NodeId};
 
 use super::SnapshotFetch;
-use crate::handle::CannotApplyCause;
+use crate::handle::FaultCause;
 use crate::node::apply::ApplyProgress;
 use crate::node::context::PartContext;
 use crate::state_machine::guard::GuardOrder;
@@ -24,7 +24,7 @@ impl SnapshotFetch {
         member: NodeId,
         index: LogIndex,
     ) {
-        if cx.service().fault_of(CannotApplyCause::AwaitsSnapshot).is_none() {
+        if cx.service().fault_of(FaultCause::AwaitsSnapshot).is_none() {
             return;
         }
         let Some(awaited) = &mut self.awaited else { return };

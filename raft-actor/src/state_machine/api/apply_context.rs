@@ -21,6 +21,7 @@ pub struct ApplyContext<'a> {
     /// The [`Needs`] that collections have had in vain. It is atomic so that the type is `Sync`.
     needs: AtomicU32,
     /// For [extensions](crate::extension) of the library.
+    #[doc(hidden)]
     pub nesting: Nesting<'a>,
     history: HistoryId,
 }

@@ -61,6 +61,7 @@ impl Backlog {
     }
 
     /// Reports a table of idempotency keys.
+    #[doc(hidden)]
     pub fn add_keys(&mut self, table: &KeyTable, limits: KeyLimits) {
         self.add_keys_at(table, limits, 0);
     }

@@ -9,7 +9,7 @@ use raft_actor_core::{Entries, LogIndex, LogPosition};
 use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::messages::{Applied, Apply};
-use crate::callers::{StopReason, UndecodableEntry};
+use crate::callers::{Fault, StopReason};
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::api::panics::panic_message;
@@ -34,7 +34,7 @@ enum BatchOutcome {
     /// All entries are applied and committed.
     Applied,
     /// The state machine must not go past this entry. The entries before it are applied and committed.
-    Halted(Box<UndecodableEntry>),
+    Halted(Box<Fault>),
     /// The next entry is a switch to another build. The entries before it are applied.
     OtherBuild,
     /// The user's code has panicked with this message, at the runner's position. The state may be half changed.
@@ -214,7 +214,7 @@ impl<S: StateMachine> MachineRunner<S> {
         self.record_stop(index, &format!("the state machine panicked: {message}"));
         if self.supervision.halts_at_panic() {
             self.state.covered.position = kept;
-            self.halt_at(UndecodableEntry::of_panic(index));
+            self.halt_at(Fault::of_panic(index));
         } else {
             tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
             self.stop(StopReason::ApplyPanicked { index, message });

@@ -8,7 +8,7 @@ use super::machine_runner::MachineRunner;
 use super::messages::DutyNotice;
 use super::service_state::ServiceState;
 use crate::builds::{Charge, EntryKind, LoadOutcome, StandbyProgress, Switch};
-use crate::callers::CannotApplyCause;
+use crate::callers::FaultCause;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::DecodedEntry;
 use crate::state_machine::formats::snapshots::ReceivedSnapshot;
@@ -178,7 +178,7 @@ impl<S: StateMachine> MachineRunner<S> {
     #[cold]
     pub(super) fn skips_in_accepted_replay(&self, error: &EntryError) -> bool {
         let EntryError::CannotPass(entry) = error else { return false };
-        let skips = self.is_in_accepted_replay() && entry.cause == CannotApplyCause::Undecodable;
+        let skips = self.is_in_accepted_replay() && entry.cause == FaultCause::Undecodable;
         if skips {
             tracing::warn!(
                 "the accepted replay leaves out entry {}, because this build does not know its command",

@@ -2,14 +2,14 @@
 
 use raft_actor_core::LogIndex;
 
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 use crate::state_machine::api::nesting::UnknownInnerCommand;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::api::rollback::others_may_apply;
 
 pub(super) enum EntryError {
     /// The state machine must not go past this entry, but its member goes on.
-    CannotPass(Box<UndecodableEntry>),
+    CannotPass(Box<Fault>),
     /// The entry is a switch to another build.
     OtherBuild,
     /// The state machine's own storage failed.
@@ -18,7 +18,7 @@ pub(super) enum EntryError {
 
 impl EntryError {
     pub(super) fn undecodable(index: LogIndex, error: String) -> Self {
-        UndecodableEntry::new(CannotApplyCause::Undecodable, index, error).into()
+        Fault::new(FaultCause::Undecodable, index, error).into()
     }
 
     pub(super) fn unknown_entry(index: LogIndex) -> Self {
@@ -31,7 +31,7 @@ impl EntryError {
                 "this node cannot apply entry {index} as another build may: {error}. It serves again by itself, with the snapshot of \
                  another member. If it keeps waiting, start all stopped members, or start one member with that build"
             );
-            return UndecodableEntry::new(CannotApplyCause::AwaitsSnapshot, index, reason).into();
+            return Fault::new(FaultCause::AwaitsSnapshot, index, reason).into();
         }
         match error.downcast::<UnknownInnerCommand>() {
             Ok(unknown) => Self::undecodable(index, unknown.to_string()),
@@ -40,8 +40,8 @@ impl EntryError {
     }
 }
 
-impl From<UndecodableEntry> for EntryError {
-    fn from(entry: UndecodableEntry) -> Self {
+impl From<Fault> for EntryError {
+    fn from(entry: Fault) -> Self {
         Self::CannotPass(Box::new(entry))
     }
 }

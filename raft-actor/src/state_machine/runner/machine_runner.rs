@@ -9,7 +9,7 @@ use super::service_state::ServiceState;
 use super::setup::MachineActorSetup;
 use super::setup::OwnDuty;
 use super::state::{MachineState, Rollbacks};
-use crate::callers::{CannotApplyCause, StopReason, UndecodableEntry};
+use crate::callers::{Fault, FaultCause, StopReason};
 use crate::clock::Clock;
 use crate::latency::Histogram;
 use crate::state_machine::api::machine::StateMachine;
@@ -164,8 +164,8 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Applies nothing from this entry on. The member still votes and stores the log.
-    pub(super) fn halt_at(&mut self, entry: UndecodableEntry) {
-        if entry.cause == CannotApplyCause::Undecodable {
+    pub(super) fn halt_at(&mut self, entry: Fault) {
+        if entry.cause == FaultCause::Undecodable {
             self.record_stop(entry.index, &format!("the command cannot be decoded: {}", entry.reason));
         }
         let report = self.report();

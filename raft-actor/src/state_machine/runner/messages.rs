@@ -6,7 +6,7 @@ use actix::prelude::Message;
 use raft_actor_core::{Entries, LogIndex, LogPosition, SnapshotMeta};
 
 use crate::builds::{Charge, StandbyProgress};
-use crate::callers::{StopReason, UndecodableEntry};
+use crate::callers::{Fault, StopReason};
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::api::needs::Needs;
 use crate::state_machine::formats::snapshots::SnapshotError;
@@ -56,7 +56,7 @@ pub(crate) enum StateMachineStopped {
     Failed(StopReason),
     /// The state machine cannot go past an entry. The node continues to replicate and vote, but its `applied` index does not
     /// advance any more.
-    Halted(UndecodableEntry),
+    Halted(Fault),
 }
 
 /// Tells the node the outcome, once for each `TakeSnapshot` and each `RestoreSnapshot`. If a `RestoreSnapshot` fails, the node gets

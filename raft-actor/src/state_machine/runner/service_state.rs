@@ -1,7 +1,7 @@
 //! Whether a member's state machine serves, and why not. The node has a later view of this, which `node/condition/service.rs` explains.
 
 use crate::builds::StandbyProgress;
-use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
+use crate::callers::{Failure, Fault, FaultCause, StopReason};
 
 /// What a state machine still does. Unless it has failed, its member votes and stores the log in every state.
 ///
@@ -17,11 +17,11 @@ use crate::callers::{CannotApplyCause, Failure, StopReason, UndecodableEntry};
 pub(crate) enum ServiceState {
     Serving,
     /// A check has found that most voters have another state.
-    Diverged(Box<UndecodableEntry>),
+    Diverged(Box<Fault>),
     /// It has stopped before the entry of a repair, or before a command that only another build may apply. The state before that entry is sound.
-    AwaitsRepair(Box<UndecodableEntry>),
+    AwaitsRepair(Box<Fault>),
     /// It cannot decode an entry, a handler has panicked, or its replay differs. The `cause` says which.
-    Halted(Box<UndecodableEntry>),
+    Halted(Box<Fault>),
     /// Another build is in charge.
     Standby(Box<StandbyProgress>),
     /// Its storage has failed, or it has panicked and is either on disk or not supervised. The group stops on this node.
@@ -30,7 +30,7 @@ pub(crate) enum ServiceState {
 
 impl ServiceState {
     /// Returns the state of a machine that applies entries. `divergence`: why the guard does not let it serve.
-    pub(super) fn running(divergence: Option<UndecodableEntry>) -> Self {
+    pub(super) fn running(divergence: Option<Fault>) -> Self {
         match divergence {
             Some(entry) => Self::Diverged(Box::new(entry)),
             None => Self::Serving,
@@ -38,13 +38,12 @@ impl ServiceState {
     }
 
     /// Returns the state of a machine that cannot go past this entry.
-    pub(super) fn stopped_at(entry: UndecodableEntry) -> Self {
+    pub(super) fn stopped_at(entry: Fault) -> Self {
         match entry.cause {
-            CannotApplyCause::AwaitsRepair | CannotApplyCause::AwaitsSnapshot => Self::AwaitsRepair(Box::new(entry)),
-            CannotApplyCause::Undecodable
-            | CannotApplyCause::Panicked
-            | CannotApplyCause::ReplayDiffers
-            | CannotApplyCause::Diverged => Self::Halted(Box::new(entry)),
+            FaultCause::AwaitsRepair | FaultCause::AwaitsSnapshot => Self::AwaitsRepair(Box::new(entry)),
+            FaultCause::Undecodable | FaultCause::Panicked | FaultCause::ReplayDiffers | FaultCause::Diverged => {
+                Self::Halted(Box::new(entry))
+            }
         }
     }
 
@@ -111,6 +110,6 @@ impl ServiceState {
     /// Returns the error of the decoder, if the state machine has halted at a command that it cannot decode.
     pub(super) fn decoder_error(&self) -> Option<String> {
         let Self::Halted(entry) = self else { return None };
-        if entry.cause == CannotApplyCause::Undecodable { Some(entry.reason.to_string()) } else { None }
+        if entry.cause == FaultCause::Undecodable { Some(entry.reason.to_string()) } else { None }
     }
 }

@@ -47,7 +47,7 @@ pub(super) struct Rollbacks {
     pub(super) last: Option<Rollback>,
     /// Whether a command has asked for a snapshot since the last report to the node.
     pub(super) ends_replay: bool,
-    /// The last entry at which all members have [halted](crate::extension::Nesting::halt_until_snapshot), so that each build decides it.
+    /// The last entry at which all members have [halted](crate::internal::Nesting::halt_until_snapshot), so that each build decides it.
     pub(super) halted_all_at: LogIndex,
     /// Whether the guard has found this state wrong. Such a member does not halt, because the others would then take its snapshots.
     pub(super) has_diverged: bool,

@@ -1,7 +1,7 @@
 //! Counts the snapshots that a quiet node takes, and starts another build after a crash.
 
 use raft_actor::Settings;
-use raft_actor::extension::mark_snapshot_every_as_default;
+use raft_actor::internal::mark_snapshot_every_as_default;
 
 use super::*;
 

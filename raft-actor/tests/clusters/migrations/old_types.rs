@@ -93,7 +93,7 @@ fn converted_timers_keep_their_deadlines_and_their_order() {
     }
     let converted = timers.clone().convert_items(|key: i32| -key);
     assert!(converted.iter().map(|(key, deadline)| (-key, deadline)).eq(timers.iter().map(|(key, at)| (*key, at))));
-    assert!(raft_actor::extension::contain_panic(|| timers.convert_items(|key| key % 2)).is_err());
+    assert!(raft_actor::internal::contain_panic(|| timers.convert_items(|key| key % 2)).is_err());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, web};
 use raft_actor::handle::PendingRead;
-use raft_actor::web::support::{JsonError, JsonReader};
+use raft_actor::web::{JsonError, JsonReader};
 use raft_actor::web::{is_foreign_page, precondition};
 use raft_actor::{RaftHandle, StateMachine, WriteError};
 use raft_actor_server::input::parse_time;

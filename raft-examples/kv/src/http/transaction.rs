@@ -6,8 +6,8 @@ use actix_web::http::Method;
 use actix_web::http::header::ContentType;
 use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
+use raft_actor::web::JsonError;
 use raft_actor::web::explained;
-use raft_actor::web::support::JsonError;
 use serde::Deserialize;
 use serde_json::json;
 

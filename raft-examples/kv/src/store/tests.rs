@@ -1,6 +1,6 @@
 //! Tests the store, and that it shares its bytes with `Kv`.
 
-use raft_actor::remote::{decode_answer, encode_answer, encode_request};
+use raft_actor::internal::remote::{decode_answer, encode_answer, encode_request};
 
 use super::*;
 use crate::state_machine::{self as earlier, Kv};

@@ -1,7 +1,7 @@
 //! The errors of HTTP.
 
 use actix_web::http::StatusCode;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 
 use super::{Facts, assert_same, backquoted, leading_name, rows, sources};
 

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use raft_actor::web::support::AdminRoute;
+use raft_actor::internal::web::AdminRoute;
 use raft_test_clusters::{PendingResponse, ProcessCluster, Program};
 
 use super::{Facts, RAFTCTL, assert_same, backquoted, output, rows, sources};

@@ -39,7 +39,8 @@ impl Script {
     /// Returns the crates that `Cargo.toml` names.
     pub(super) fn dependencies(&self) -> Vec<String> {
         let (_, section) = self.files["Cargo.toml"].split_once("[dependencies]\n").expect("that section");
-        section.lines().filter_map(|line| line.split_once(" = ")).map(|(name, _)| name.replace('-', "_")).collect()
+        let lines = section.lines().take_while(|line| !line.is_empty());
+        lines.filter_map(|line| line.split_once(" = ")).map(|(name, _)| name.replace('-', "_")).collect()
     }
 
     fn write(&mut self, name: &str, text: String) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 use raft_actor::NodeId;
-use raft_actor::remote::ClientNotice;
+use raft_actor::internal::remote::ClientNotice;
 use tokio::time::Instant;
 
 use super::{NextConnectTarget, PendingRequest, PendingRequests};

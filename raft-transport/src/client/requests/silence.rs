@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use raft_actor::client::engine::Repetition;
-use raft_actor::envelope::ForwardKind;
-use raft_actor::remote;
+use raft_actor::internal::body::ForwardKind;
+use raft_actor::internal::engine::Repetition;
+use raft_actor::internal::remote;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

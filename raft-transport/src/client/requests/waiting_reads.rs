@@ -5,8 +5,8 @@
 //! the node is alive.
 
 use bytes::Bytes;
-use raft_actor::envelope::{ForwardError, ForwardKind, ForwardReply};
-use raft_actor::remote;
+use raft_actor::internal::body::{ForwardError, ForwardKind, ForwardReply};
+use raft_actor::internal::remote;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

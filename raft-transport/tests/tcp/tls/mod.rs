@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::sync::Arc;
 
-use raft_actor::envelope::codec::frame::Frame;
+use raft_actor::internal::frame::Frame;
 use raft_actor::transport::{Refusal, Transport};
 use raft_transport::tls::{Tls, TlsMode};
 use raft_transport::{Tcp, TcpCounterKind};

@@ -5,8 +5,8 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::consensus::{Settings, Time};
+use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, GroupOptions, Placement, RaftHandle, RaftHost, Role, StateMachine};
 use serde::{Deserialize, Serialize};

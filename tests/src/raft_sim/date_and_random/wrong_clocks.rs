@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::{NodeId, Settings};
 use raft_actor::{HostBuilder, RaftClient, RaftHandle};
-use raft_simulator::programs::{NoMachine, World};
+use raft_simulator::internal::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::lottery::{Last, Lottery, Sell, Ticket};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, try_join_all};
 use futures_util::{StreamExt, TryStreamExt};
-use raft_actor::remote::HOLD_MAX;
+use raft_actor::internal::remote::HOLD_MAX;
 use raft_actor_entities::prelude::*;
 use raft_actor_entities::shard_of;
 use raft_actor_entities::sim::{CheckResult, EntityWorkload, SimCaller};

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 
 use super::observer::{FLAW_CENTS, Observer, Server, observe};
@@ -85,9 +85,9 @@ impl Operator<'_> {
                 let server = &seen.servers[node];
                 let Some((build, state)) = server.shown.get(&till) else { return false };
                 // What another build makes of the state is unknown until it serves or refuses.
-                let is_kept = *build == server.installed || cause == Some(CannotApplyCause::ReplayDiffers);
+                let is_kept = *build == server.installed || cause == Some(FaultCause::ReplayDiffers);
                 let has_flaw = state.iter().any(|booking| booking.cents >= FLAW_CENTS);
-                let is_given_up = cause == Some(CannotApplyCause::AwaitsRepair) || self.machines.is_leaving(*node);
+                let is_given_up = cause == Some(FaultCause::AwaitsRepair) || self.machines.is_leaving(*node);
                 let is_chance = lost.as_ref().is_some_and(|lost| server.has_only_replayed(lost));
                 is_kept && !has_flaw && !is_given_up && !is_chance && seen.count_missing(*node, till) == 0
             })

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_actor::handle::{CannotApplyCause, RepairError};
+use raft_actor::handle::{FaultCause, RepairError};
 use raft_simulator::Violation;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -168,7 +168,7 @@ impl Operator<'_> {
 
     fn is_out(&self, node: NodeId, till: u64) -> bool {
         let leads = self.status(node, till).is_some_and(|status| status.role == Role::Leader);
-        self.cause(node, till) == Some(CannotApplyCause::Diverged) && !leads
+        self.cause(node, till) == Some(FaultCause::Diverged) && !leads
     }
 
     /// Returns whether a member is out because a check has preferred the only state that clients had seen.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -94,7 +94,7 @@ impl Operator<'_> {
     }
 
     fn is_repairing(&self, till: u64) -> bool {
-        self.machines.ids().into_iter().any(|node| self.cause(node, till) == Some(CannotApplyCause::AwaitsRepair))
+        self.machines.ids().into_iter().any(|node| self.cause(node, till) == Some(FaultCause::AwaitsRepair))
     }
 
     /// Lets clients work, and replacements go on.

@@ -1,7 +1,7 @@
 //! What the operator does about a member that has lost a field.
 
 use raft_actor::consensus::NodeId;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 
 use super::advice::name_to_accept;
@@ -75,7 +75,7 @@ impl Operator<'_> {
 
     /// Returns the value for `accept_replay` that a member of this server names.
     fn name_of_loss(&self, node: NodeId) -> Option<String> {
-        let refuses = |till: &u64| self.cause(node, *till) == Some(CannotApplyCause::ReplayDiffers);
+        let refuses = |till: &u64| self.cause(node, *till) == Some(FaultCause::ReplayDiffers);
         let status = self.status(node, (0..self.plan.tills).find(refuses)?)?;
         name_to_accept(&status.cannot_apply.as_ref()?.reason)
     }

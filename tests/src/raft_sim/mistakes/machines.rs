@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_actor::consensus::{GroupId, NodeId};
 use raft_actor::{DesiredMembership, RaftHost};
 use raft_actor_entities::EntityAdmin;
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 
 /// Number of servers that can take the place of another one.
 pub(in crate::raft_sim) const SPARES: u64 = 2;

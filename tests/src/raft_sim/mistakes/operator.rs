@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::consensus::{GroupId, LogIndex, NodeId};
-use raft_actor::handle::{CannotApplyCause, RepairError, RepairOptions};
-use raft_actor::log_storage::sim_disk::SimDisk;
+use raft_actor::handle::{FaultCause, RepairError, RepairOptions};
+use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{HostBuilder, Status, StopReason};
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 use tokio::sync::oneshot;
 
@@ -199,7 +199,7 @@ impl<'a> Operator<'a> {
         let is_up_to_date = status.leader_id.is_some() && knows_commit && status.last_applied >= status.commit_index;
         match status.cannot_apply.as_ref().map(|entry| entry.cause) {
             None if is_up_to_date && has_replayed => observe(|seen| seen.on_ready(node, till)),
-            Some(CannotApplyCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {
+            Some(FaultCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {
                 self.check_outvoted(node, till)?;
             }
             None | Some(_) => {}
@@ -222,10 +222,10 @@ impl<'a> Operator<'a> {
             let cause = cannot_apply.as_ref().map(|entry| entry.cause);
             let has_reason = match cause {
                 None => true,
-                Some(CannotApplyCause::AwaitsRepair) => !self.plan.keeps_log,
-                Some(CannotApplyCause::Diverged) => has_differed && self.plan.is_strict,
-                Some(CannotApplyCause::ReplayDiffers) if may_lose_field => process.has_skipped_chips,
-                Some(CannotApplyCause::ReplayDiffers) => {
+                Some(FaultCause::AwaitsRepair) => !self.plan.keeps_log,
+                Some(FaultCause::Diverged) => has_differed && self.plan.is_strict,
+                Some(FaultCause::ReplayDiffers) if may_lose_field => process.has_skipped_chips,
+                Some(FaultCause::ReplayDiffers) => {
                     // The build that has computed the results finds its data.
                     let is_changed = refused_build(status).map(|(build, _)| build) != Some(process.build);
                     process.has_other_result
@@ -237,7 +237,7 @@ impl<'a> Operator<'a> {
             require(has_reason && (diverged.is_empty() || has_differed), "no_false_alarm", what)?;
             let has_stop_state = till.is_some_and(|till| process.stopped_before.contains(&till))
                 && failures(&self.disks[&node]) == process.disk_failures;
-            let has_other_results = cause == Some(CannotApplyCause::ReplayDiffers) && !may_lose_field;
+            let has_other_results = cause == Some(FaultCause::ReplayDiffers) && !may_lose_field;
             require(!has_stop_state || !has_other_results, "clean_stop_keeps_results", what)
         })
     }
@@ -250,7 +250,7 @@ impl<'a> Operator<'a> {
         Some(shop(node)?.member(till)?.status())
     }
 
-    pub(super) fn cause(&self, node: NodeId, till: u64) -> Option<CannotApplyCause> {
+    pub(super) fn cause(&self, node: NodeId, till: u64) -> Option<FaultCause> {
         Some(self.status(node, till)?.cannot_apply.as_ref()?.cause)
     }
 
@@ -262,7 +262,7 @@ impl<'a> Operator<'a> {
 
     /// Returns whether a member applies the log, which an outvoted one does too.
     pub(super) fn has_state(&self, node: NodeId, till: u64) -> bool {
-        self.serves(node, till) || self.cause(node, till) == Some(CannotApplyCause::Diverged)
+        self.serves(node, till) || self.cause(node, till) == Some(FaultCause::Diverged)
     }
 
     /// Runs a request on a server. The result is dropped if that does not run, or crashes.
@@ -321,7 +321,7 @@ impl<'a> Operator<'a> {
 
     /// Returns the build whose results a member cannot replay, and the value that accepts the new results, if the member offers that.
     pub(super) fn refusal_of(&self, node: NodeId) -> Option<(u64, Option<String>)> {
-        let refuses = |till: &u64| self.cause(node, *till) == Some(CannotApplyCause::ReplayDiffers);
+        let refuses = |till: &u64| self.cause(node, *till) == Some(FaultCause::ReplayDiffers);
         let status = self.status(node, (0..self.plan.tills).find(refuses)?)?;
         let other = if observe(|seen| seen.server(node).process.build) == NEW_BUILD { OLD_BUILD } else { NEW_BUILD };
         Some(refused_build(&status).map_or((other, None), |(build, name)| (build, Some(name))))
@@ -363,9 +363,7 @@ impl<'a> Operator<'a> {
         let ids = self.machines.ids();
         let waits = |node| {
             let status = shop(node).and_then(|shop| shop.member(till)).map(|member| member.status());
-            status.is_some_and(|its| {
-                its.cannot_apply.as_ref().is_some_and(|its| its.cause == CannotApplyCause::AwaitsRepair)
-            })
+            status.is_some_and(|its| its.cannot_apply.as_ref().is_some_and(|its| its.cause == FaultCause::AwaitsRepair))
         };
         if trouble < 3 || !self.world.run_until(5 * TICK, |_| ids.iter().copied().any(waits))? {
             return Ok(());

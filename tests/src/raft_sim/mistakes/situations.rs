@@ -1,7 +1,7 @@
 //! Counts the rare situations that only the members' statuses show. Each counts whenever the operator looks, so a short one may be missed.
 
 use raft_actor::consensus::{LogIndex, NodeId};
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 
 use super::Mistake;
 use super::advice::source_of_repair;
@@ -17,11 +17,11 @@ impl Operator<'_> {
 
     fn count_situations_of(&self, node: NodeId, till: u64) {
         let has_lost_field =
-            self.plan.mistake == Mistake::Move && self.cause(node, till) == Some(CannotApplyCause::ReplayDiffers);
+            self.plan.mistake == Mistake::Move && self.cause(node, till) == Some(FaultCause::ReplayDiffers);
         observe(|seen| seen.counts.mistake_field_was_lost += u64::from(has_lost_field));
         let Some((index, source)) = self.awaited_repair(node, till) else { return };
         let Some(its) = self.status(source, till) else { return };
-        let is_outvoted = self.cause(source, till) == Some(CannotApplyCause::Diverged);
+        let is_outvoted = self.cause(source, till) == Some(FaultCause::Diverged);
         let is_behind = its.commit_index < index;
         observe(|seen| seen.counts.repair_source_was_outvoted_and_behind += u64::from(is_outvoted && is_behind));
     }
@@ -29,7 +29,7 @@ impl Operator<'_> {
     /// Returns the entry and the source of the repair for which a member waits.
     fn awaited_repair(&self, node: NodeId, till: u64) -> Option<(LogIndex, NodeId)> {
         let status = self.status(node, till)?;
-        let halt = status.cannot_apply.as_ref().filter(|halt| halt.cause == CannotApplyCause::AwaitsRepair)?;
+        let halt = status.cannot_apply.as_ref().filter(|halt| halt.cause == FaultCause::AwaitsRepair)?;
         Some((halt.index, source_of_repair(&halt.reason)?))
     }
 }

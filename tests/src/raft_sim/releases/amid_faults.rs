@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 
 use super::checks::observe;
@@ -153,7 +153,7 @@ impl Operator<'_> {
     fn has_halted_at_panic(&self) -> bool {
         let mut processes = self.machines.ids().into_iter().filter_map(|node| self.process(node));
         processes.any(|process| {
-            process.admin.status().cannot_apply.as_ref().is_some_and(|halt| halt.cause == CannotApplyCause::Panicked)
+            process.admin.status().cannot_apply.as_ref().is_some_and(|halt| halt.cause == FaultCause::Panicked)
         })
     }
 

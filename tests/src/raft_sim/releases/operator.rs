@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use raft_actor::HostBuilder;
 use raft_actor::consensus::NodeId;
 use raft_actor::handle::BuildStatus;
-use raft_simulator::programs::World;
+use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 
 use super::checks::observe;

@@ -134,7 +134,7 @@ fn hash(value: impl Hash) -> u64 {
 /// Returns a value of one build as the other build reads it.
 fn convert<T: DeserializeOwned>(value: &impl Serialize) -> T {
     let bytes = rmp_serde::to_vec_named(value).expect("the values of both builds can be encoded");
-    raft_actor::remote::decode(&bytes).expect("a build only gets values that it knows")
+    raft_actor::internal::remote::decode(&bytes).expect("a build only gets values that it knows")
 }
 
 pub(super) type OldCommand = <old::Shop as StateMachine>::Command;

@@ -4,7 +4,7 @@
 
 mod cluster;
 
-use raft_actor::client::engine::DEFAULT_LIFETIME;
+use raft_actor::internal::engine::DEFAULT_LIFETIME;
 
 use crate::support::ms;
 use cluster::{BYTES_MAX, Kind, LIFETIME, Told, WRITE_TIMEOUT, with_each_client};

@@ -1,7 +1,7 @@
 //! Tells the operator how the cluster and this host are.
 
 use futures_util::future::join;
-use raft_actor::extension::ErrorCode;
+use raft_actor::internal::ErrorCode;
 
 use super::EntityAdmin;
 use crate::host::health::own::check_disk;

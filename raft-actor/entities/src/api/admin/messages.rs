@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use raft_actor::extension::is_unknown_variant;
+use raft_actor::internal::is_unknown_variant;
 
 use super::{EntityAdmin, KnownNames};
 use crate::protocol::{

@@ -1,7 +1,8 @@
 //! The file of a backup. `docs/internals/SHARDING.md` describes its format.
 
 use bytes::{Buf, Bytes, BytesMut};
-use raft_actor::{NodeId, remote};
+use raft_actor::NodeId;
+use raft_actor::internal::remote;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

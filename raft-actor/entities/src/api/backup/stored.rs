@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use bytes::Bytes;
-use raft_actor::remote::split_form;
+use raft_actor::internal::remote::split_form;
 
 use super::file::{BackupCheck, Record};
 use crate::protocol::{AdminError, Key};

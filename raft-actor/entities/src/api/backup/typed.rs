@@ -7,7 +7,7 @@ use std::fs::File;
 use std::marker::PhantomData;
 use std::path::Path;
 
-use raft_actor::extension::decode_without_loss;
+use raft_actor::internal::decode_without_loss;
 
 use super::stored::StoredEntities;
 use crate::protocol::{AdminError, Key};

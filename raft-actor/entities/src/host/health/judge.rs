@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::consensus::Precedence;
-use raft_actor::remote::GROUP;
+use raft_actor::internal::remote::GROUP;
 
 use super::survey::Findings;
 use super::view::{ClusterView, DirectorySummary, HostProblem, HostView, ShardProblem, ShardView};

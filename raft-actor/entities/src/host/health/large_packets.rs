@@ -7,7 +7,7 @@
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft_actor::NodeId;
-use raft_actor::host::HostExtension;
+use raft_actor::internal::HostExtension;
 use raft_actor::transport::LargePackets;
 
 use crate::protocol::{HostRequest, Hosts};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use raft_actor::consensus::{DiskSpace, PeerState, Time};
-use raft_actor::handle::CannotApplyCause;
-use raft_actor::host::HostExtension;
+use raft_actor::handle::FaultCause;
+use raft_actor::internal::HostExtension;
 use raft_actor::{GroupId, LogIndex, RaftAdmin, RaftHost, Role, Status};
 
 use crate::directory::shard_of_group;
@@ -190,9 +190,9 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
     let report = MemberReport {
         failure: None,
         cannot_apply: cause.is_some(),
-        has_wrong_state: cause.is_some_and(|cause| cause != CannotApplyCause::Undecodable),
-        has_panicked: cause == Some(CannotApplyCause::Panicked),
-        awaits_repair: cause == Some(CannotApplyCause::AwaitsRepair),
+        has_wrong_state: cause.is_some_and(|cause| cause != FaultCause::Undecodable),
+        has_panicked: cause == Some(FaultCause::Panicked),
+        awaits_repair: cause == Some(FaultCause::AwaitsRepair),
         applied: status.last_applied,
         last: status.last_log_index,
         stuck_for: stuck_since.map_or(Duration::ZERO, |since| now.since(since)),

@@ -12,8 +12,8 @@
 use std::time::Duration;
 
 use raft_actor::consensus::DiskSpace;
-use raft_actor::extension::ErrorCode;
-use raft_actor::handle::CannotApplyCause;
+use raft_actor::handle::FaultCause;
+use raft_actor::internal::ErrorCode;
 use raft_actor::{NodeId, RaftHost, Status};
 
 use super::judge::explain;
@@ -63,7 +63,7 @@ fn check_membership(status: &Status) -> Result<(), NotReady> {
     } else if status.uncounted.iter().any(|member| member.node_id == status.node_id) {
         not_ready(ErrorCode::NotMember, "it has another disk than the member with its id. Add it again")
     } else if let Some(entry) = &status.cannot_apply {
-        let is_too_old = entry.cause == CannotApplyCause::Undecodable;
+        let is_too_old = entry.cause == FaultCause::Undecodable;
         not_ready(
             ErrorCode::MemberFailed,
             if is_too_old { "its build is too old for this cluster" } else { &entry.reason },

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use raft_actor::consensus::Precedence;
-use raft_actor::remote::GROUP;
+use raft_actor::internal::remote::GROUP;
 use raft_actor::{GroupId, NodeId};
 
 use crate::directory::room::Room;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::ApplyContext;
-use raft_actor::extension::is_unknown_variant;
+use raft_actor::internal::is_unknown_variant;
 
 use super::OldRule;
 use crate::protocol::Stage;

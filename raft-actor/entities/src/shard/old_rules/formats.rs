@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_actor::ApplyContext;
 use raft_actor::collections::Timers;
-use raft_actor::{ApplyContext, remote};
+use raft_actor::internal::remote;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::protocol::batch::Assembly;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::extension::FirstUse;
+use raft_actor::internal::FirstUse;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::batch::fill_page;

@@ -1,6 +1,6 @@
 //! All that remains of Raft: one log, whose entries after the commit index an election may keep or drop.
 
-use raft_actor::explored_builds::{ExploredCharge, ExploredEntry};
+use raft_actor::internal::explore::explored_builds::{ExploredCharge, ExploredEntry};
 
 use super::OLD;
 use crate::models::require;

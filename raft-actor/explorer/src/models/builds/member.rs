@@ -1,6 +1,6 @@
 //! One voter: its snapshot, its state, and how it follows the log. It copies what `state_machine/runner/duty.rs` does with the rules.
 
-use raft_actor::explored_builds::{ExploredCharge, ExploredEntry, ExploredReport, ExploredStandby};
+use raft_actor::internal::explore::explored_builds::{ExploredCharge, ExploredEntry, ExploredReport, ExploredStandby};
 
 use super::log::Log;
 use super::{BrokenRule, BuildBounds, NEW, OLD};

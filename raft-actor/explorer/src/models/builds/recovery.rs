@@ -2,7 +2,7 @@
 //!
 //! In that run, a standby gets only the snapshots that `needed_snapshot` asks for, and the operator accepts no replay.
 
-use raft_actor::explored_builds::ExploredPlan;
+use raft_actor::internal::explore::explored_builds::ExploredPlan;
 
 use super::member::Process;
 use super::{BuildBounds, Builds, NEW, OLD, Step};

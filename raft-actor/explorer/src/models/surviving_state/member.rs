@@ -5,7 +5,7 @@
 use std::fmt;
 use std::hash::Hash;
 
-use raft_actor::handle::explored_checks::{
+use raft_actor::internal::explore::explored_checks::{
     ExploredDigest, ExploredOrigin, ExploredReplay, ExploredStanding, ExploredVerdict,
 };
 

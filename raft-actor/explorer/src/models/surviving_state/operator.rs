@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use raft_actor::handle::explored_checks::{ExploredCheck, ExploredDigest, ExploredPlace, ExploredVerdict};
+use raft_actor::internal::explore::explored_checks::{ExploredCheck, ExploredDigest, ExploredPlace, ExploredVerdict};
 use rustc_hash::FxHashMap;
 
 use super::MEMBERS;

@@ -1,7 +1,7 @@
 //! Compares what the rule decides with the truth. A *keeper* is a member that has all results that clients were told.
 
-use raft_actor::advises_repair_from_leader;
-use raft_actor::handle::explored_checks::ExploredVerdict;
+use raft_actor::internal::explore::advises_repair_from_leader;
+use raft_actor::internal::explore::explored_checks::ExploredVerdict;
 
 use super::SurvivingState;
 use super::exceptions::{Harm, Loss};

@@ -1,7 +1,8 @@
 //! Damaged logs: what they may lose, what they count for, and when they are repaired.
 
 use raft_actor::consensus::{DamageId, DirectoryId, IdentityInput, Input, LogIndex, Message, NodeId, TimeoutNow};
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
 use super::model_cluster::{ModelCluster, envelope};
 use super::{assert_violation, node};

@@ -47,7 +47,7 @@ fn install_recovery_snapshot(world: &mut ModelCluster, position: LogPosition) {
 fn recovered_state_beyond_log_counts_as_committed() {
     let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
-    world.checker.begin_new_history_with_state(node(1), &disk, true, last.index).unwrap();
+    world.checker.begin_new_history(node(1), &disk, true, last.index).unwrap();
     assert!(world.checker.is_committed(last), "its effect is in the state");
     install_recovery_snapshot(&mut world, at(last.index.get(), TERM));
     world.start(1).unwrap();
@@ -61,7 +61,7 @@ fn recovered_state_beyond_log_counts_as_committed() {
 fn recovery_with_one_lost_entry_skips_its_index() {
     let (mut world, _) = recovered_cluster();
     let disk = world.disk(1).clone();
-    world.checker.begin_new_history_with_state(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
+    world.checker.begin_new_history(node(1), &disk, true, LogIndex::new(LEFT + 1)).unwrap();
     assert!(!world.checker.is_committed(at(LEFT + 2, 2)), "the state does not contain this entry");
     install_recovery_snapshot(&mut world, at(LEFT + 2, TERM));
     world.start(1).unwrap();
@@ -72,7 +72,7 @@ fn recovery_allows_only_snapshot_of_full_state() {
     let start = |applied: u64, snapshot: Option<u64>| {
         let (mut world, _) = recovered_cluster();
         let disk = world.disk(1).clone();
-        world.checker.begin_new_history_with_state(node(1), &disk, true, LogIndex::new(applied))?;
+        world.checker.begin_new_history(node(1), &disk, true, LogIndex::new(applied))?;
         if let Some(snapshot) = snapshot {
             install_recovery_snapshot(&mut world, at(snapshot, TERM));
         }
@@ -94,7 +94,7 @@ fn recovery_keeps_all_of_an_intact_log() {
     let (mut world, last) = recovered_cluster();
     let disk = world.disk(1).clone();
     assert!(disk.last().index < last.index);
-    assert_violation(world.checker.begin_new_history(node(1), &disk, false), "recovery_keeps_the_log");
+    assert_violation(world.checker.begin_new_history(node(1), &disk, false, LogIndex::ZERO), "recovery_keeps_the_log");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn recovered_log_may_end_with_an_unconfirmed_replacement() {
         disk.truncate(LogIndex::new(kept));
         let alone = Configuration::of_voters([(node(2), "n2".to_owned())]);
         disk.entries.push(Entry { position: at(kept + 1, TERM), payload: Payload::Configuration(Box::new(alone)) });
-        world.checker.begin_new_history(node(2), &disk, false)
+        world.checker.begin_new_history(node(2), &disk, false, LogIndex::ZERO)
     };
     recover(0).unwrap();
     assert_violation(recover(1), "recovery_keeps_the_log");
@@ -144,7 +144,7 @@ fn recovered_machine_may_skip_last_command_only_if_it_is_a_repetition() {
         disk.entries.push(Entry { position: at(applied.get() + 2, TERM), payload: Payload::Configuration(alone) });
         let disk = disk.clone();
         let above = applied.plus(5);
-        world.checker.begin_new_history(node(1), &disk, false).unwrap();
+        world.checker.begin_new_history(node(1), &disk, false, LogIndex::ZERO).unwrap();
         world.checker.continue_above(node(1), &disk, above).unwrap();
         world.checker.loaded(node(1), applied).unwrap();
         install_recovery_snapshot(&mut world, at(above.get(), TERM));

@@ -9,7 +9,8 @@ use raft_actor::consensus::{
     LeaseReadSettings, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, ReadId,
     ReadKind, Role, SendEntriesOrder, Settings, SnapshotMeta, StartState, Term, Time, WriteSeq,
 };
-use raft_actor::envelope::{Body, Envelope};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::Body;
 
 use super::{at, node};
 use crate::checker::{Checker, DurableData, StoredEntry, Verdict};
@@ -167,7 +168,7 @@ impl ModelCluster {
     fn founded(configuration: Configuration, founders: u64, count: u64, settings: Settings) -> Self {
         let payload = Payload::Configuration(Box::new(configuration));
         let mut world = Self {
-            checker: Checker::new(),
+            checker: Checker::default(),
             servers: BTreeMap::new(),
             disks: BTreeMap::new(),
             network: VecDeque::new(),

@@ -4,8 +4,9 @@ use raft_actor::consensus::{
     Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, PeerInput, Role, Round,
     SendSnapshotOrder, Settings, SnapshotInput, SnapshotMeta, WriteSeq,
 };
-use raft_actor::envelope::{Body, Envelope, SnapshotChunk};
-use raft_actor::state_machine::SnapshotId;
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::body::SnapshotId;
+use raft_actor::internal::body::{Body, SnapshotChunk};
 
 use super::model_cluster::ModelCluster;
 use super::sessions::{KEEP_ALIVE, MAY_OPEN, session_command};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use raft_actor::Settings;
-use raft_actor::test_counter::Counter;
+use raft_actor::internal::test_counter::Counter;
 
 use super::*;
 use crate::SimCluster;

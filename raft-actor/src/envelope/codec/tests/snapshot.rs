@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::envelope::SnapshotId;
 use crate::envelope::{SnapshotChunk, SnapshotOutcome};
-use crate::state_machine::SnapshotId;
 
 fn id(size_bytes: u64) -> SnapshotId {
     SnapshotId { position: LogPosition::new(Term::new(3), LogIndex::new(5)), size_bytes, checksum: 0xdead_beef }

@@ -55,7 +55,7 @@ fn group_that_has_lost_its_members_keeps_their_disks() {
     gate.load_groups(&[members(1, &[], &[1, 2, 3]), emptied]);
     gate.verdict(&hello(3, 34), &credentials_with_disk(9)).expect("our log of the first group is behind");
     gate.on_members_changed(&MembersChanged { group: OTHER, ..members(1, &[], &[1, 2, 3]) });
-    assert_eq!(bound_disk(&gate, OTHER), Some(33));
+    assert_eq!(gate.state().identity.peers.get(&3.into()), Some(&DirectoryId(33)));
 }
 
 #[test]

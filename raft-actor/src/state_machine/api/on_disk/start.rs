@@ -108,7 +108,7 @@ impl MachineStart {
         self.command_check = Some(Box::new(move |command| command.downcast_ref().map_or(Ok(()), &check)));
     }
 
-    /// Offers to roll back each command whose handler panics, and to [report](crate::extension::Rollback::Panicked) that. Returns whether
+    /// Offers to roll back each command whose handler panics, and to report that. Returns whether
     /// the program is [supervised](crate::HostBuilder::supervised), and so accepts the offer.
     pub fn offer_to_undo_panics(&mut self) -> bool {
         self.undoes_panics = true;

@@ -2,7 +2,7 @@
 
 use raft_actor_core::{LogIndex, LogPosition, Term};
 
-pub use crate::envelope::SnapshotId;
+pub(crate) use crate::envelope::SnapshotId;
 
 /// The meaning of a file name in the snapshot directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

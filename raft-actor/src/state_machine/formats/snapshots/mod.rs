@@ -44,7 +44,7 @@ pub(crate) use format::{
     END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, VERSION_WITH_KEYS as SNAPSHOT_FORMAT_WITH_KEYS, format_version_for,
     size_in_end_block,
 };
-pub use id::SnapshotId;
+pub(crate) use id::SnapshotId;
 pub(crate) use id::{APPLY_NOTE_FILE, APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE};
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};

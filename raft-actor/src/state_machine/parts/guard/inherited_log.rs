@@ -8,7 +8,7 @@ use raft_actor_core::LogIndex;
 use super::development::warn_of_emptied_database;
 use super::record::{Record, Refill};
 use super::start_decision::DatabaseStart;
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 use crate::remedy::Remedy;
 
 /// The commands that this build must not apply to a database that was emptied.
@@ -53,7 +53,7 @@ impl ForeignCommands {
 }
 
 /// Tells the operator why the member halts at the foreign command at this index.
-pub(super) fn refuse_foreign_command(record: &Record, index: LogIndex, names_to_accept: &str) -> UndecodableEntry {
+pub(super) fn refuse_foreign_command(record: &Record, index: LogIndex, names_to_accept: &str) -> Fault {
     let earlier = if record.follows_other_build() {
         "Start the earlier build, which builds the database again; once that is ready, start this one"
     } else {
@@ -64,6 +64,6 @@ pub(super) fn refuse_foreign_command(record: &Record, index: LogIndex, names_to_
          another member serves, wait: this node continues from its snapshot. Otherwise: {earlier}. To apply the commands by the rules \
          of this build instead, set the option accept_replay to {names_to_accept}; see docs/operate/RECOVERY.md#a-replay-that-differs"
     );
-    let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
-    UndecodableEntry { remedy: Some(Remedy::AcceptReplay), ..entry }
+    let entry = Fault::new(FaultCause::ReplayDiffers, index, reason);
+    Fault { remedy: Some(Remedy::AcceptReplay), ..entry }
 }

@@ -6,7 +6,7 @@ use tracing::span::EnteredSpan;
 use super::checks::trace_time_max;
 use super::machine::Guarded;
 use super::state_guard::StateGuard;
-use crate::callers::UndecodableEntry;
+use crate::callers::Fault;
 use crate::encoding::skipped::take_skipped;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::parts::apply_span::{ApplySpan, EnteredApplySpan};
@@ -69,12 +69,12 @@ impl GuardLink {
 
     /// Fails if this member must not apply the command at this position.
     #[inline]
-    pub(crate) fn admit_command(&mut self, position: LogPosition) -> Result<(), Box<UndecodableEntry>> {
+    pub(crate) fn admit_command(&mut self, position: LogPosition) -> Result<(), Box<Fault>> {
         if self.admitted_term == Some(position.term) { Ok(()) } else { self.admit_first_command(position) }
     }
 
     #[cold]
-    fn admit_first_command(&mut self, position: LogPosition) -> Result<(), Box<UndecodableEntry>> {
+    fn admit_first_command(&mut self, position: LogPosition) -> Result<(), Box<Fault>> {
         self.with(|guard| guard.admit_command(position))?;
         self.admitted_term = Some(position.term);
         Ok(())
@@ -126,7 +126,7 @@ impl GuardLink {
     }
 
     /// Compares the replayed state with the recorded one. Fails if the member must halt.
-    pub(crate) fn compare_replay(&mut self, machine: &mut dyn Guarded) -> Result<(), UndecodableEntry> {
+    pub(crate) fn compare_replay(&mut self, machine: &mut dyn Guarded) -> Result<(), Fault> {
         let has_unchecked = self.is_unchecked;
         let is_confirmed = self.with(|guard| guard.compare_replay(machine, has_unchecked))?;
         if is_confirmed {

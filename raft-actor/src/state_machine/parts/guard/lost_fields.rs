@@ -27,7 +27,7 @@ use super::rules::is_accepted;
 use super::start_decision::{FirstPhase, SnapshotLoss};
 use super::survey::{survey, survey_snapshot};
 use crate::builds::{KEYS_FOLLOW_THE_SOURCE, whole_value};
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 use crate::encoding::skipped::Unread;
 use crate::encoding::survey::Dropped;
 use crate::encoding::{Comparison, StateHash};
@@ -60,7 +60,7 @@ pub(crate) struct LossWatch {
     dropped_of_first_state: BTreeSet<String>,
     /// The fields whose loss the operator has accepted.
     given_up: BTreeSet<String>,
-    refusal: Option<UndecodableEntry>,
+    refusal: Option<Fault>,
     wants_snapshot: bool,
     /// Whether the state of the stop has become the newest snapshot, and still has fields that were given up.
     has_outdated_stop_state: bool,
@@ -101,15 +101,15 @@ impl LossRules {
     }
 
     /// Tells the operator why the member halts at this entry, where it has lost the values of these fields.
-    fn refusal(&self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
+    fn refusal(&self, index: LogIndex, fields: &BTreeSet<String>) -> Fault {
         let name = self.value_to_accept_loss();
         let advice = if self.is_for_development { advise_on_loss_after_edit(&name) } else { advise(&name) };
         let reason = format!(
             "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
             describe_loss(fields)
         );
-        let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, index, reason);
-        UndecodableEntry { remedy: Some(Remedy::AcceptLoss), ..entry }
+        let entry = Fault::new(FaultCause::ReplayDiffers, index, reason);
+        Fault { remedy: Some(Remedy::AcceptLoss), ..entry }
     }
 }
 
@@ -220,11 +220,11 @@ impl LossWatch {
     }
 
     /// Returns why this member must not serve, if it has lost stored values.
-    pub(super) fn refusal(&self) -> Option<UndecodableEntry> {
+    pub(super) fn refusal(&self) -> Option<Fault> {
         self.refusal.clone()
     }
 
-    fn refuse(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> UndecodableEntry {
+    fn refuse(&mut self, index: LogIndex, fields: &BTreeSet<String>) -> Fault {
         self.refusal.insert(self.rules.refusal(index, fields)).clone()
     }
 
@@ -250,7 +250,7 @@ impl LossWatch {
         recorded: &RecordedState,
         replayed: Option<&StateHash>,
         skipped: &BTreeMap<String, LogIndex>,
-    ) -> Result<(), UndecodableEntry> {
+    ) -> Result<(), Fault> {
         if !self.rules.is_binding {
             return Ok(());
         }
@@ -293,7 +293,7 @@ impl LossWatch {
         machine: &dyn Guarded,
         snapshot: &SnapshotFile,
         unread: &Unread,
-    ) -> Result<(), UndecodableEntry> {
+    ) -> Result<(), Fault> {
         self.suspicion = None;
         self.refusal = None;
         if !self.rules.is_binding || unread.skipped.is_empty() {

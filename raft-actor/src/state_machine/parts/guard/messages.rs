@@ -4,7 +4,7 @@ use actix::prelude::Message;
 use raft_actor_core::{LogIndex, LogPosition, NodeId, SnapshotMeta};
 
 use super::replay_refusal::RefusedReplay;
-use crate::callers::UndecodableEntry;
+use crate::callers::Fault;
 use crate::envelope::Standing;
 use crate::executable::Executable;
 
@@ -13,7 +13,7 @@ pub(crate) enum GuardNotice {
     /// The state machine has reached the entry of a check.
     CheckReached(LogIndex),
     /// The state machine goes on applying, but must not serve.
-    Diverged(UndecodableEntry),
+    Diverged(Fault),
     /// It may serve again.
     Agrees,
     /// Its first state differs from the one in the log, which the other members have to know.

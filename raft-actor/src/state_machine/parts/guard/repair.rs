@@ -10,7 +10,7 @@ use raft_actor_core::{LogIndex, NodeId};
 
 use super::messages::GuardNotice;
 use super::setup::GuardSetup;
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 
 /// Decides whether this member passes the entry of a repair.
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(super) struct RepairGate {
 
 impl RepairGate {
     /// Passes the entry of a repair, or returns why this member has to wait. A recovery has no other member, so it passes.
-    pub(super) fn pass(&mut self, setup: &GuardSetup, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
+    pub(super) fn pass(&mut self, setup: &GuardSetup, index: LogIndex, source: NodeId) -> Result<(), Fault> {
         let is_source = setup.node.is_none() || setup.node == Some(source);
         if !is_source && self.passes_repair != index {
             let reason = format!(
@@ -31,7 +31,7 @@ impl RepairGate {
                  node is lost, choose another one with raftctl repair --from ID --force"
             );
             setup.notify(GuardNotice::AwaitsStateOf(source));
-            return Err(UndecodableEntry::new(CannotApplyCause::AwaitsRepair, index, reason));
+            return Err(Fault::new(FaultCause::AwaitsRepair, index, reason));
         }
         self.wants_snapshot = true;
         Ok(())

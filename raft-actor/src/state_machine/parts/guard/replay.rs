@@ -23,7 +23,7 @@ use super::replay_refusal::{RefusedReplay, WayOn, WrongReplay};
 use super::setup::GuardSetup;
 use super::skipped_fields::SkippedFields;
 use super::start_decision::{ComparisonPlan, FirstPhase, unproven_after};
-use crate::callers::UndecodableEntry;
+use crate::callers::Fault;
 use crate::encoding::{Comparison, StateHash};
 
 /// If a digest takes longer, only the last recorded state is compared.
@@ -173,7 +173,7 @@ impl ReplayCheck {
         machine: &dyn Guarded,
         index: LogIndex,
         what: &str,
-    ) -> Result<(), UndecodableEntry> {
+    ) -> Result<(), Fault> {
         let ReplayPhase::Comparing(mut replay) = std::mem::replace(&mut self.phase, ReplayPhase::Over) else {
             unreachable!("the runner catches a failure only while the replay is compared")
         };
@@ -195,7 +195,7 @@ impl ReplayCheck {
         step: &mut ReplayStep<'_>,
         machine: &mut dyn Guarded,
         has_unchecked: bool,
-    ) -> Result<bool, UndecodableEntry> {
+    ) -> Result<bool, Fault> {
         match std::mem::replace(&mut self.phase, ReplayPhase::Over) {
             ReplayPhase::Comparing(mut replay) => match replay.earlier.pop_front() {
                 Some(recorded) => {
@@ -238,8 +238,8 @@ impl ReplayCheck {
         &mut self,
         step: &mut ReplayStep<'_>,
         replay: ReplayProgress,
-        outcome: Result<T, UndecodableEntry>,
-    ) -> Result<T, UndecodableEntry> {
+        outcome: Result<T, Fault>,
+    ) -> Result<T, Fault> {
         if outcome.is_err() {
             self.phase = ReplayPhase::Refused { _version_hold: replay.version_hold };
             return outcome;
@@ -290,7 +290,7 @@ impl ReplayStep<'_> {
         machine: &mut dyn Guarded,
         replay: &mut ReplayProgress,
         has_unchecked: bool,
-    ) -> Result<bool, UndecodableEntry> {
+    ) -> Result<bool, Fault> {
         let last = replay.last.clone();
         let (comparison, replayed) = self.compare_with(machine, replay, &last);
         if !self.setup.notices.is_running() {
@@ -348,7 +348,7 @@ impl ReplayStep<'_> {
         replay: &ReplayProgress,
         replayed: Option<&StateHash>,
         problem: Option<String>,
-    ) -> Result<(), UndecodableEntry> {
+    ) -> Result<(), Fault> {
         let index = replay.last.position.index;
         let entries = replay.wrong;
         match decision {
@@ -419,7 +419,7 @@ impl ReplayStep<'_> {
         replay: &ReplayProgress,
         failure: Option<&str>,
         problem: Option<String>,
-    ) -> UndecodableEntry {
+    ) -> Fault {
         if let Some(digests) = &self.setup.digests
             && let Some(build) = self.setup.rules.build
         {

@@ -3,7 +3,7 @@
 use raft_actor_core::{LogIndex, NodeId};
 
 use super::replay_decision::WrongEntries;
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 use crate::executable::Executable;
 use crate::remedy::Remedy;
 
@@ -101,7 +101,7 @@ impl RefusedReplay {
         self.cause == Cause::ChangedRule
     }
 
-    pub(crate) fn with_advice(&self, way_on: WayOn) -> UndecodableEntry {
+    pub(crate) fn with_advice(&self, way_on: WayOn) -> Fault {
         let advice = self.advice(way_on);
         let mut otherwise = String::new();
         let mut remedy = None;
@@ -114,8 +114,8 @@ impl RefusedReplay {
         }
         let reason =
             format!("{} {advice}{otherwise}; see docs/operate/RECOVERY.md#a-replay-that-differs", self.finding);
-        let entry = UndecodableEntry::new(CannotApplyCause::ReplayDiffers, self.index, reason);
-        UndecodableEntry { remedy, ..entry }
+        let entry = Fault::new(FaultCause::ReplayDiffers, self.index, reason);
+        Fault { remedy, ..entry }
     }
 
     fn advice(&self, way_on: WayOn) -> String {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_actor_core::{LogIndex, LogPosition};
 
-use crate::callers::{CannotApplyCause, UndecodableEntry};
+use crate::callers::{Fault, FaultCause};
 use crate::executable::Build;
 
 /// The rules of one run. They do not change while the member runs.
@@ -15,7 +15,7 @@ pub(crate) struct GuardRules {
     pub(crate) is_strict: bool,
     /// The names of what the operator accepts, with commas between them: a changed replay, a lost field, or both.
     pub(crate) accepts_replay_of: Option<Arc<str>>,
-    /// See [`accept_any_replay`](crate::extension::accept_any_replay).
+    /// See [`accept_any_replay`](crate::internal::accept_any_replay).
     pub(crate) accepts_any_replay: bool,
     /// The end of the log when the member started. It may have applied the entries up to there before.
     pub(crate) replays_through: LogPosition,
@@ -39,13 +39,13 @@ impl GuardRules {
     }
 
     /// Returns why the member must not serve, if a check has found it apart from a majority. `diverged`: that check, and its message.
-    pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>) -> Option<UndecodableEntry> {
+    pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>) -> Option<Fault> {
         let (index, reason) = diverged?;
         let stops_serving = self.is_strict && self.has_digest;
         if !stops_serving {
             return None;
         }
-        Some(UndecodableEntry::new(CannotApplyCause::Diverged, *index, reason.as_str()))
+        Some(Fault::new(FaultCause::Diverged, *index, reason.as_str()))
     }
 }
 

@@ -4,7 +4,7 @@ use raft_actor_core::LogIndex;
 
 use super::origin::Origin;
 use super::rules::{GuardRules, name_of_replay};
-use crate::callers::UndecodableEntry;
+use crate::callers::Fault;
 use crate::executable::{Build, Executable};
 
 /// A founder starts with this entry, which is no command.
@@ -56,7 +56,7 @@ pub(crate) enum SnapshotLoss {
     /// It has dropped values, which count as lost only if the replay shows that.
     Possible,
     /// They count as lost unless the replay shows otherwise. The member then halts with this message.
-    Likely(UndecodableEntry),
+    Likely(Fault),
 }
 
 /// How the guard begins a run.
@@ -67,7 +67,7 @@ pub(crate) struct GuardStart {
     pub(super) database: DatabaseStart,
     pub(super) record: RecordPlan,
     /// Why the member must not serve: it has lost stored values, or a check has found it apart from a majority.
-    pub(crate) refusal: Option<UndecodableEntry>,
+    pub(crate) refusal: Option<Fault>,
     /// Whether this build is the last one that has been in charge on this disk.
     pub(crate) has_been_in_charge: bool,
     pub(crate) state: StateAtStart,
@@ -79,7 +79,7 @@ pub(super) enum FirstPhase {
     /// Recorded states lie ahead, and the replay is compared with each.
     Compare(ComparisonPlan),
     /// The snapshot has lost values, and no replay can show otherwise. The member halts, and the earlier build must be able to return.
-    RefuseLoss(UndecodableEntry),
+    RefuseLoss(Fault),
     /// Another build may have applied the rest of the log, but no state is recorded for it.
     Unrecorded,
     /// There is nothing to check.

@@ -16,7 +16,7 @@ use super::rules::GuardRules;
 use super::setup::GuardSetup;
 use super::skipped_fields::SkippedFields;
 use super::start_decision::{FoundState, GuardStart, StateAtStart};
-use crate::callers::UndecodableEntry;
+use crate::callers::Fault;
 use crate::clock::Clock;
 use crate::encoding::skipped::Unread;
 use crate::member_recipient::MemberRecipient;
@@ -95,12 +95,12 @@ impl StateGuard {
     }
 
     /// Returns why this member must not serve, if a check has found it apart from a majority.
-    pub(crate) fn divergence(&self) -> Option<UndecodableEntry> {
+    pub(crate) fn divergence(&self) -> Option<Fault> {
         self.setup.rules.divergence(self.record.diverged())
     }
 
     /// Returns why this member must not serve, if it has lost stored values.
-    pub(crate) fn loss(&self) -> Option<UndecodableEntry> {
+    pub(crate) fn loss(&self) -> Option<Fault> {
         self.losses.refusal()
     }
 
@@ -112,7 +112,7 @@ impl StateGuard {
     }
 
     /// Notes which build has answered a command, and fails if this member must not apply it.
-    pub(super) fn admit_command(&mut self, position: LogPosition) -> Result<(), UndecodableEntry> {
+    pub(super) fn admit_command(&mut self, position: LogPosition) -> Result<(), Fault> {
         if !self.foreign_commands.admit(&mut self.record, position.index) {
             self.notify(GuardNotice::NeedsSnapshot(position.index));
             let names = self.losses.names_to_accept(self.record.name_to_accept());
@@ -212,11 +212,7 @@ impl StateGuard {
     }
 
     /// See [`ReplayCheck::compare`].
-    pub(super) fn compare_replay(
-        &mut self,
-        machine: &mut dyn Guarded,
-        has_unchecked: bool,
-    ) -> Result<bool, UndecodableEntry> {
+    pub(super) fn compare_replay(&mut self, machine: &mut dyn Guarded, has_unchecked: bool) -> Result<bool, Fault> {
         let (replay, mut step) = self.replay_step();
         replay.compare(&mut step, machine, has_unchecked)
     }
@@ -227,7 +223,7 @@ impl StateGuard {
         machine: &dyn Guarded,
         index: LogIndex,
         what: &str,
-    ) -> Result<(), UndecodableEntry> {
+    ) -> Result<(), Fault> {
         let (replay, mut step) = self.replay_step();
         replay.on_failure(&mut step, machine, index, what)
     }
@@ -238,7 +234,7 @@ impl StateGuard {
     }
 
     /// Passes the entry of a repair, or returns why this member has to wait.
-    pub(crate) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), UndecodableEntry> {
+    pub(crate) fn apply_repair(&mut self, index: LogIndex, source: NodeId) -> Result<(), Fault> {
         self.repair.pass(&self.setup, index, source)?;
         self.on_state_chosen(index);
         Ok(())

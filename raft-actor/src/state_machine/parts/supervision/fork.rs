@@ -47,7 +47,7 @@ pub(super) enum Attempt {
     Stuck,
     /// The fork may be half changed, so no verdict may come from it again.
     Panicked(FailedWork),
-    /// The state machine has [asked for a new fork](crate::extension::Nesting::restart_rehearsal).
+    /// The state machine has [asked for a new fork](crate::internal::Nesting::restart_rehearsal).
     Restart,
 }
 

@@ -3,7 +3,7 @@
 use raft_actor_core::{LogPosition, Term};
 
 use super::*;
-use crate::callers::CannotApplyCause;
+use crate::callers::FaultCause;
 
 type Change = fn(&mut GuardRules, &mut FoundState);
 
@@ -19,8 +19,8 @@ fn record(found: &mut FoundState) -> &mut FoundRecord {
     found.record.as_mut().unwrap()
 }
 
-fn loss() -> UndecodableEntry {
-    UndecodableEntry::new(CannotApplyCause::ReplayDiffers, at(10), "lost")
+fn loss() -> Fault {
+    Fault::new(FaultCause::ReplayDiffers, at(10), "lost")
 }
 
 const NEW_BUILD: Change = |rules, _| rules.build = Some(build(2));
@@ -173,11 +173,11 @@ fn loss_or_strict_divergence_keeps_a_member_from_serving() {
         |start| Some(start.refusal?.cause),
         &[
             (&[], None),
-            (&[DIVERGED], Some(CannotApplyCause::Diverged)),
+            (&[DIVERGED], Some(FaultCause::Diverged)),
             (&[DIVERGED, LENIENT], None),
             (&[DIVERGED, NO_DIGEST], None),
             (&[LIKELY_LOSS], None),
-            (&[DIVERGED, LIKELY_LOSS, NO_STATE_AHEAD], Some(CannotApplyCause::ReplayDiffers)),
+            (&[DIVERGED, LIKELY_LOSS, NO_STATE_AHEAD], Some(FaultCause::ReplayDiffers)),
         ],
     );
 }

@@ -10,10 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use crate::callers::UNSENDABLE_ANSWER;
-pub use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, encode_observation, encode_ping};
+pub use crate::callers::observation::{encode_observation, encode_ping};
 use crate::callers::{Failure, Refusal, WriteError};
 use crate::encoding;
-pub use crate::state_machine::entry::Sequence;
+use crate::state_machine::entry::Sequence;
 use crate::state_machine::entry::{self, SessionHeader};
 use crate::state_machine::sessions;
 pub use crate::state_machine::waiters::HOLD_MAX;

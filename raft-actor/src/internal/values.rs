@@ -1,0 +1,60 @@
+//! Encodes and checks the values that an entity or a wrapper stores within its own.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::encoding;
+use crate::encoding::skipped::Unread;
+use crate::remote::{Malformed, encode_request};
+use crate::state_machine::old_state::{OldState, name_fields};
+
+/// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
+///
+/// # Errors
+/// If the value cannot be encoded, or cannot be decoded again.
+pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, Malformed> {
+    let hash = encoding::hash_command(&mut value).map_err(|_| Malformed)?;
+    Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
+}
+
+/// Decodes a stored value, and checks that its type drops none of the stored fields. `encode` saves the decoded value again.
+///
+/// # Errors
+/// The error of `decode`, or a message that names the dropped fields.
+pub fn decode_without_loss<T>(
+    stored: &[u8],
+    decode: impl Fn(&[u8]) -> Result<T, String>,
+    encode: impl Fn(&T) -> Result<Bytes, Malformed>,
+) -> Result<T, String> {
+    let (decoded, unread) = Unread::during(|| decode(stored));
+    let decoded = decoded?;
+    if unread.is_empty() {
+        return Ok(decoded);
+    }
+    let again = encode(&decoded).map_err(|error| format!("it cannot save the value again ({error})"))?;
+    let read = |saved: &[u8]| decode(saved).map(drop).map_err(std::io::Error::other);
+    let dropped = OldState(stored).survey(&again, &read, &unread).map_err(|error| error.to_string())?;
+    if dropped.is_empty() {
+        return Ok(decoded);
+    }
+    let names = name_fields(&dropped);
+    Err(format!(
+        "it would drop the stored values of {names}. Keep the stored name of a field that was moved or renamed"
+    ))
+}
+
+/// Returns whether a value can be encoded in at most this many bytes. It stops at that size, so a large value costs little.
+pub fn is_encoded_size_at_most(value: &impl Serialize, bytes_max: usize) -> bool {
+    encoding::is_encoded_size_at_most(value, bytes_max)
+}
+
+/// Returns the encoded value in what [`nest`] has returned.
+pub fn nested(data: &[u8]) -> Option<&[u8]> {
+    encoding::split_nested(data).map(|(_, encoded)| encoded)
+}
+
+/// Returns the name of a `HashMap` or a `HashSet` among the parts of this type. Its order differs each time that it is decoded.
+pub fn hash_table_within<T: DeserializeOwned>() -> Option<&'static str> {
+    crate::attributes::hash_table_within::<T>()
+}
