@@ -210,7 +210,7 @@ impl Drop for SharedWriter {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use raft_actor::internal::body::{Body, ForwardReply};
+    use raft_actor::envelope::{Body, ForwardReply};
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_simulator::internal::history::{Answer, Operation, Outcome};
+use raft_simulator::history::{Answer, Operation, Outcome};
 
 /// Checks that no two writes have the same log index, and that a write that began after another was answered has a
 /// higher index. So all writes, to whichever keys, have one common order.
@@ -43,7 +43,7 @@ fn index_of(operation: &Operation) -> Option<u64> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use raft_simulator::internal::history::{Action, History};
+    use raft_simulator::history::{Action, History};
 
     use super::*;
 

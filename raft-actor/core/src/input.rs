@@ -97,6 +97,7 @@ pub enum ReadKind {
 
 /// News of a member's snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "an `Input` with a message is as large")]
 pub enum SnapshotInput {
     /// A request for a snapshot now, regardless of the settings. The core orders one with
     /// [`Effect::TakeSnapshot`](crate::Effect::TakeSnapshot), and the result of that effect answers the request. It

@@ -66,7 +66,7 @@ pub struct StartState {
     /// The last index that the snapshot or the state machine itself durably covers, whichever is larger. The commit
     /// index starts here.
     pub applied: LogIndex,
-    /// Whether this member may vote and campaign. Otherwise it waits for [`IdentityInput::MayVote`].
+    /// Whether this member may vote and campaign. Otherwise it waits for [`MayVote`](crate::IdentityInput::MayVote).
     pub suffrage: bool,
     /// The id of the data directory that this state was read from. With `None`, this member does not record which disk
     /// each voter has.

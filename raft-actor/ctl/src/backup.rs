@@ -7,8 +7,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use raft_actor::backup::BackupInfo;
-use raft_actor::backup::BackupWriter;
+use raft_actor::backup::{BackupInfo, BackupWriter};
 use raft_actor::internal::backup::BackupEndCheck;
 use raft_actor_server::internal::{create_directory, restrict_stdout};
 use serde_json::{Value, json};

@@ -144,7 +144,7 @@ pub(crate) enum Command {
     /// Shows the events of the node given by --node, until that node stops or you press Ctrl-C
     Watch {
         /// Show only events with this name, for example role_changed; can be repeated (docs/reference/EVENTS.md lists the names)
-        #[arg(long, value_name = "EVENT", value_delimiter = ',')]
+        #[arg(long, value_name = "EVENT", value_delimiter = ',', value_parser = crate::watch_events::parse_event_name)]
         only: Vec<String>,
     },
     /// Saves the events of all nodes to a file, until you press Ctrl-C. The page at / of each node opens it

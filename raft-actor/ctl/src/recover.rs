@@ -7,7 +7,7 @@ use clap::Args;
 use raft_actor::LogIndex;
 use raft_actor::internal::recovery::{
     DroppedEntries, UnprovenEntry, drop_without_proof, inspect, plan_past_fatal_entry, plan_without_proof,
-    recover_past_fatal_entry, write_evidence,
+    recover_past_fatal_entry,
 };
 use raft_actor::recovery;
 use raft_actor::recovery::{CutRefusal, FatalEntry, GroupRecovery, RecoveryError, RecoveryReport};
@@ -125,7 +125,7 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
         );
         return out.print(|| text, [json!({ "file": null, "done": false })]);
     }
-    let (file, _) = run_preserving_owner(path, || Ok(write_evidence(path, entry)?))?;
+    let (file, _) = run_preserving_owner(path, || Ok(raft_actor::internal::recovery::write_evidence(path, entry)?))?;
     let text = format!(
         "Copy {} to the member that you recover, and leave the original here: it keeps this node from starting.\n\
          To give up the recovery, delete the file and its copies.",

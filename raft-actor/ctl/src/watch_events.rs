@@ -19,7 +19,17 @@ pub(super) struct Event {
     at_us: Option<u64>,
 }
 
+/// Refuses the former name of an event, which would silently select nothing.
+pub(super) fn parse_event_name(name: &str) -> Result<String, &'static str> {
+    if name == "purged" { Err("this event is now called compacted") } else { Ok(name.to_owned()) }
+}
+
 impl Event {
+    /// Nodes of 0.1.6 call a compaction "purged".
+    fn has_name(&self, name: &str) -> bool {
+        self.event == name || (self.event == "purged" && name == "compacted")
+    }
+
     /// Returns whether this is the status, with which a stream begins.
     pub(super) fn is_status(&self) -> bool {
         self.event == "status"
@@ -29,7 +39,7 @@ impl Event {
 /// Prints the events of a node until the stream ends or the reader has exited. Both are errors here.
 pub(super) fn watch(node: &NodeClient, out: Printer, only: &[String]) -> Result<(), Failure> {
     for event in node.event_lines(None)?.filter_map(|line| serde_json::from_str::<Received<Event>>(&line).ok()) {
-        if only.is_empty() || only.contains(&event.event) {
+        if only.is_empty() || only.iter().any(|name| event.has_name(name)) {
             out.print(|| format_event(&event), [event.json()])?;
         }
     }
@@ -81,5 +91,13 @@ mod tests {
             format_event(&serde_json::from_value(event).expect("an event")),
             "   12.345678 n1@3 message_sent from=1 kind=request_vote last=4@2 term=3 to=2",
         );
+    }
+
+    #[test]
+    fn compaction_is_selected_only_by_its_present_name() {
+        let event = |name: &str| Event { event: name.to_owned(), node: None, term: None, at_us: None };
+        assert!(event("compacted").has_name("compacted") && event("purged").has_name("compacted"));
+        assert!(!event("purged").has_name("committed"));
+        assert_eq!(parse_event_name("purged"), Err("this event is now called compacted"));
     }
 }

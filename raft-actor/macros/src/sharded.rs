@@ -68,11 +68,12 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
             let message = Message::of(&types, &module, &job);
             let path = message.path();
             impls.extend(message.implement_new(&mut checks));
-            jobs.extend(quote!(#name: #path,));
+            jobs.extend(quote!(#name: #path => #path,));
             new_jobs.push(job);
         } else if kind == "entity" {
-            let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeEntity));
-            entities.extend(quote!(#name: #ty,));
+            let plain = &ty;
+            let ty = checks.require(plain, quote!(::raft_actor_entities::support::CanBeEntity));
+            entities.extend(quote!(#name: #ty => #plain,));
             impls.extend(quote_spanned! {at(&method)=>
                 const _: () = ::core::assert!(
                     <#ty as ::raft_actor_entities::support::StateMachine>::HOOKS.needed_version.is_none(),
@@ -100,11 +101,11 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
             declared.extend(quote!(#(#docs)* #documented;));
             implemented.extend(quote!(#signature { self.entity::<#ty>(__key) }));
         } else if kind == "job" {
-            let ty = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeJob));
-            jobs.extend(quote!(#name: #ty,));
+            let checked = checks.require(&ty, quote!(::raft_actor_entities::support::CanBeJob));
+            jobs.extend(quote!(#name: #checked => #ty,));
         } else {
-            let ty = checks.require_stored(&ty);
-            changes.extend(quote!(#name: #ty,));
+            let checked = checks.require_stored(&ty);
+            changes.extend(quote!(#name: #checked => #ty,));
         }
     }
     if entities.is_empty() || !generics.params.is_empty() {
@@ -122,7 +123,7 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     Ok(quote! {
         #mistakes #checks #module #impls
         ::raft_actor_entities::entities!(
-            #(#docs)* #hidden pub #types { #entities } jobs { #jobs } changes { #changes }
+            @checked #(#docs)* #hidden pub #types { #entities } jobs { #jobs } changes { #changes }
         );
 
         #[doc = #doc]

@@ -5,8 +5,7 @@ use actix_web::web::Payload;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use raft_actor::RaftAdmin;
 use raft_actor::handle::OutboxError;
-use raft_actor::internal::ErrorCode;
-use raft_actor::internal::web;
+use raft_actor::internal::{ErrorCode, web};
 use raft_actor::state_machine::OutboxReport;
 use raft_actor::web::explained;
 use serde_json::{Value, json};
@@ -39,7 +38,7 @@ impl JobsRequest {
 
 /// Lists the outboxes like the jobs of one shard, or obeys an order.
 pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: Payload) -> Result<HttpResponse> {
-    let admin = admin?.with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin?.with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     if http.method() != Method::POST {
         let mut outboxes = admin.outboxes().await.map_err(explained(&admin))?;
         outboxes.retain(|outbox| outbox.pending > 0 || outbox.is_paused);

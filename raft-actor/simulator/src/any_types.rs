@@ -248,7 +248,7 @@ impl<S: StateMachine> AnyReplay for ReplayChecker<S> {
     }
 
     fn answered(&mut self, request: u64, at: (LogIndex, QueryContext), answer: &dyn Any) -> Verdict {
-        self.answered_with_context(request, at, typed(answer))
+        self.answered(request, at, typed(answer))
     }
 
     fn unanswered(&mut self, request: u64, may_still_happen: bool) {

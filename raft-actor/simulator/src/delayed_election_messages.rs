@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use raft_actor::NodeId;
 use raft_actor::consensus::{Message, Term};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::event_loop::{Engine, Event};
 use super::message_delivery::DeliveryFault;

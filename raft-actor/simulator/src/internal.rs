@@ -5,16 +5,6 @@ pub mod disk_changes {
     pub use crate::disk_changes::*;
 }
 
-/// Records the requests of clients and their outcomes.
-pub mod history {
-    pub use crate::history::*;
-}
-
-/// Checks such a record.
-pub mod linearizable {
-    pub use crate::linearizable::*;
-}
-
 /// Runs hosts that create their groups themselves.
 pub mod programs {
     pub use crate::programs::*;

@@ -48,7 +48,7 @@ mod fault_injection;
 mod faults;
 mod group_lifecycle;
 mod handshakes;
-mod history;
+pub mod history;
 mod idle_recovery;
 #[doc(hidden)]
 pub mod internal;
@@ -56,7 +56,7 @@ mod invariant_checks;
 mod latency_check;
 mod leader_stability_check;
 mod lifecycle;
-mod linearizable;
+pub mod linearizable;
 mod lost_majority;
 mod membership_changes;
 mod message_delivery;

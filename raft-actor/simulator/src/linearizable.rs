@@ -105,8 +105,8 @@ impl fmt::Display for Counterexample {
 ///
 /// # Example
 /// ```
-/// use raft_simulator::internal::history::{Action, Answer, History, Outcome};
-/// use raft_simulator::internal::linearizable::check;
+/// use raft_simulator::history::{Action, Answer, History, Outcome};
+/// use raft_simulator::linearizable::check;
 ///
 /// let mut history = History::default();
 /// let put = history.called(1, 7, Action::Put(42), 100);

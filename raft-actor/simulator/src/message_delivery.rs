@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::delayed_election_messages::is_about_an_election;
 use super::event_loop::{Engine, Event};

@@ -135,11 +135,7 @@ impl<S: StateMachine> ReplayChecker<S> {
     /// # Errors
     /// If the replay's state machine gives another answer in that state. If the replay has already passed that state,
     /// [`finish`](Self::finish) reports the error instead.
-    pub(crate) fn answered(&mut self, request: u64, index: LogIndex, answer: &S::Answer) -> Verdict {
-        self.answered_with_context(request, (index, QueryContext::default()), answer)
-    }
-
-    pub(super) fn answered_with_context(
+    pub(super) fn answered(
         &mut self,
         request: u64,
         (index, ctx): (LogIndex, QueryContext),

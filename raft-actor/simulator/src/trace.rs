@@ -11,8 +11,7 @@ use std::io::Write;
 
 use raft_actor::consensus::notation::{self, TracedMemberState};
 use raft_actor::consensus::{Effect, GroupId, LogIndex, LogPosition, NodeId, Time};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::{Body, SnapshotReply};
+use raft_actor::envelope::{Body, Envelope, SnapshotReply};
 
 use super::stable_hash::StableHasher;
 

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_actor::consensus::{Configuration, Effect, Message, NodeId, Raft, Term, Time};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::checker::{Verdict, Violation};
 

@@ -1,30 +1,32 @@
 //! Messages between hosts.
 //!
-//! An [`Envelope`] names the sender, the receiver and the group of a message. A transport never looks into its body. It can
-//! turn an envelope into bytes and back with [`codec`].
+//! An [`Envelope`] names the sender, the receiver and the group of a message. Its [`Body`] is a message of the
+//! consensus core, client requests that a follower forwards to the leader, a chunk of a snapshot, or the reply to one
+//! of these. All other messages travel in one [`ForwardReply`] with a reserved id, the *carrier*. A transport passes it like any other
+//! reply, and can turn an envelope into bytes and back with [`codec`].
 
 use bytes::Bytes;
 use raft_actor_core::{GroupId, Message, NodeId};
 
-pub(crate) mod body;
+mod body;
 mod carrier;
 pub mod codec;
 mod peer_message;
-pub(crate) mod pulse;
+mod pulse;
 pub(crate) mod purge;
 pub(crate) mod released_forms;
 pub(crate) mod repair;
-pub(crate) mod snapshot;
+mod snapshot;
 mod standing;
 
-pub(crate) use body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+pub use body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
 pub(crate) use carrier::{
     AnyOrderDigest, Carried, CommandDigest, ListOrder, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport,
 };
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
-pub(crate) use pulse::Pulse;
+pub use pulse::Pulse;
 pub(crate) use released_forms::ID_COUNTER_BITS;
-pub(crate) use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
+pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 pub(crate) use standing::{Standing, Trust};
 
 /// A message on its way from one host to another.

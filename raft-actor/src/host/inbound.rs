@@ -320,6 +320,11 @@ impl HostInbound {
             self.gate.admit(hello, credentials, self.joining_hosts.connected_directory_of(hello.node));
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
+            if credentials.executable.is_none() && !self.executables.has_connected(hello.node) {
+                tracing::warn!(node = %self.gate.hello().node, from = %hello.node,
+                    "another node names no executable. Either it cannot read that file, or it runs raft-actor 0.1.4 or earlier. In \
+                     the latter case, leaders may change again and again until you have upgraded it");
+            }
             self.executables.record(hello.node, credentials.executable, || self.gate.others());
             self.labels.record(hello.node, credentials, || self.gate.others());
             if !orders.update_groups {

@@ -31,13 +31,6 @@ pub mod backup {
     pub use crate::backup::restore::restore_on;
 }
 
-/// The contents of the messages between hosts.
-pub mod body {
-    pub use crate::envelope::body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
-    pub use crate::envelope::pulse::Pulse;
-    pub use crate::envelope::snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
-}
-
 /// A host's time, which the simulator replaces.
 pub mod clock {
     pub use crate::clock::*;

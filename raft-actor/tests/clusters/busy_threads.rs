@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use raft_actor::consensus::{Effect, Input, LeaderInput, Raft, Time};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::clock::Clock;
 use raft_actor::internal::observer::Observer;
 use raft_actor::internal::test_counter::Counter;

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::consensus::{Message, PreVoteReply};
-use raft_actor::envelope::Envelope;
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::ExtensionListener;
-use raft_actor::internal::body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::{FlowControlCredit, Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{NodeId, Placement, RaftHandle, RaftHost, WriteError};

@@ -8,8 +8,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
-use raft_actor::backup::BackupWriter;
-use raft_actor::backup::{BackupFile, NewCluster, load, restore, save};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, load, restore, save};
 use raft_actor::handle::BuildStatus;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;

@@ -2,8 +2,7 @@
 
 use std::io::{self, Read};
 
-use raft_actor::backup::BackupWriter;
-use raft_actor::backup::{BackupFile, NewCluster, TakeBackupError, restore};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, TakeBackupError, restore};
 use raft_actor::internal::backup::BackupEndCheck;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, LocalCluster, StateMachine};

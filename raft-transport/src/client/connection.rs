@@ -5,8 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::{GroupId, NodeId};
 use tokio::sync::Notify;
@@ -185,7 +184,7 @@ impl Drop for ReplyRouteGuard<'_> {
 mod tests {
     use futures_util::FutureExt;
     use futures_util::future::BoxFuture;
-    use raft_actor::internal::body::ForwardReply;
+    use raft_actor::envelope::ForwardReply;
 
     use super::*;
     use crate::client::error::AttemptError;

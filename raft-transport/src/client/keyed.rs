@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::Message;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::engine::{KEYED_TIMEOUT_MAX, Repetition, UPGRADE_DELAYS_MS};
 use raft_actor::internal::remote;
 use raft_actor::messages::HandlesCommand;

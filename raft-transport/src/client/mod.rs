@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::engine::Repetition;
 use raft_actor::internal::remote;
 use raft_actor::{GroupId, NodeId, StateMachine};

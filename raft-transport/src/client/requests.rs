@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::NodeId;
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::engine::{Attempts, LeaderSearch, Next, Repetition, Route};
 use raft_actor::internal::remote::ClientNotice;
 use tokio::sync::oneshot;

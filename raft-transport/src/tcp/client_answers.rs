@@ -16,8 +16,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::remote::{ClientNotice, UNSENDABLE_ANSWER};
 use raft_actor::transport::ClientRequest;
 use raft_actor::{GroupId, NodeId};

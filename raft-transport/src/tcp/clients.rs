@@ -11,9 +11,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use raft_actor::envelope::Envelope;
-use raft_actor::envelope::codec;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::internal::frame::{Frame, LENGTH_BYTES};
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::transport::FlowControlCredit;

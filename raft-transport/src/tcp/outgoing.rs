@@ -5,8 +5,7 @@ use std::rc::Rc;
 
 use litemap::LiteMap;
 use raft_actor::NodeId;
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::handshake::ConnectionKind;
 use super::peer_addresses::{AnnouncedAddressChange, PeerAddresses};

@@ -4,8 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use raft_actor::envelope::{Envelope, codec};
-use raft_actor::internal::body::{Body, Forward, ForwardKind};
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, codec};
 use raft_actor::transport::{AddressOwner, LargePackets, Refusal};
 use raft_actor::{GroupId, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -111,7 +111,7 @@ impl SendQueue {
 #[cfg(test)]
 mod tests {
     use raft_actor::consensus::{GroupId, NodeId};
-    use raft_actor::internal::body::{Body, Forward, ForwardKind};
+    use raft_actor::envelope::{Body, Forward, ForwardKind};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use raft_actor::internal::body::{ForwardError, ForwardKind};
+use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::internal::test_counter::Counter;
 use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;

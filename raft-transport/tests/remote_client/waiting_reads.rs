@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor::internal::body::ForwardError;
+use raft_actor::envelope::ForwardError;
 use raft_actor::internal::remote::encode_answer;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::remote::ObservedAnswer;

@@ -2,8 +2,7 @@
 
 use proptest::prelude::*;
 use raft_actor::consensus::{AppendEntries, Entries, Entry, LogIndex, LogPosition, Message, Payload, Round, Term};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::frame::FrameWriter;
 use raft_transport::{TcpCounterKind, TcpOptions};
 use serde::Serialize;

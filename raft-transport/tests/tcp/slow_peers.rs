@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{AppendEntries, Entry, LogIndex, LogPosition, Message, Payload, Round, Term};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::support::*;

@@ -4,9 +4,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use raft_actor::consensus::{GroupId, LogIndex, LogPosition, Round, Term};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::SnapshotId;
-use raft_actor::internal::body::{Body, SnapshotChunk, SnapshotOutcome, SnapshotReply};
+use raft_actor::envelope::{Body, Envelope, SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
 use raft_transport::{TcpCounterKind, TcpOptions};
 
 use crate::support::*;

@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use raft_actor::NodeId;
 use raft_actor::consensus::{GroupId, Message, PreVoteReply, Term};
-use raft_actor::envelope::{Envelope, codec};
-use raft_actor::internal::body::{Body, Forward, ForwardKind, ForwardReply};
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardKind, ForwardReply, codec};
 use raft_actor::internal::frame::{Frame, FrameWriter};
 use raft_actor::transport::{
     ClientRequest, ClusterIncarnationId, DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets,

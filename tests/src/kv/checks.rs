@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use raft_simulator::internal::history::Key;
-use raft_simulator::internal::linearizable;
+use raft_simulator::history::Key;
+use raft_simulator::linearizable;
 use raft_test_clusters::Client;
 
 use super::load::{LoadRecord, key_name};
@@ -42,7 +42,7 @@ pub fn differing_values(nodes: &[Client], record: &LoadRecord) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use raft_simulator::internal::history::{Action, Answer, History, Outcome};
+    use raft_simulator::history::{Action, Answer, History, Outcome};
 
     use super::*;
     use crate::log_order::tests::put;

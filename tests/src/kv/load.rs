@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use raft_simulator::internal::history::{Action, Answer as Told, History, Key, Operation, Outcome, Value};
+use raft_simulator::history::{Action, Answer as Told, History, Key, Operation, Outcome, Value};
 use raft_test_clusters::{Client, DEADLINE, NoResponse, Response, eventually};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use raft_actor::DesiredMembership;
 use raft_actor::consensus::{Message, NodeId, Settings};
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::Body;
 use raft_simulator::{Failure, FaultKind, InterceptAction, Outcome, Report, Sim, SimCluster, SimRng, Violation};
 
 use super::run_config::RunConfig;

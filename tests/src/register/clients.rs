@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use raft_actor::StateMachine;
 use raft_actor::consensus::GroupId;
-use raft_simulator::internal::history::{Action, Answer, Outcome as Ended};
+use raft_simulator::history::{Action, Answer, Outcome as Ended};
 use raft_simulator::{EndedRequest, Outcome, Request, SimRng, StartedRequest, Workload};
 
 use super::key_histories::{CheckCounts, FOR_EVER, KeyHistories, key_in_use_at};

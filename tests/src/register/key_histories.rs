@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_simulator::internal::history::{Action, History, OperationId, Outcome};
-use raft_simulator::internal::linearizable;
-use raft_simulator::internal::linearizable::LinearizabilityError;
+use raft_simulator::history::{Action, History, OperationId, Outcome};
+use raft_simulator::linearizable;
+use raft_simulator::linearizable::LinearizabilityError;
 
 use super::Key;
 
@@ -145,7 +145,7 @@ impl KeyHistories {
 
 #[cfg(test)]
 mod tests {
-    use raft_simulator::internal::history::Answer;
+    use raft_simulator::history::Answer;
 
     use super::*;
 

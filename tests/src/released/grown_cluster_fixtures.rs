@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::Path;
 
-use raft_actor::backup::BackupWriter;
-use raft_actor::backup::{BackupFile, NewCluster};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster};
 use raft_actor::internal::backup::restore_on;
 use raft_actor::internal::recovery::recover_on;
 use raft_actor::internal::sim_disk::SimDisk;

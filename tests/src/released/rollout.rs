@@ -8,8 +8,7 @@ use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::{Body, ForwardReply};
+use raft_actor::envelope::{Body, Envelope, ForwardReply};
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::{Hello, Inbound, LocalNetwork, LocalTransport, Outbound, Transport};
 use raft_actor::{HostBuilder, NodeId, RaftHandle};

@@ -11,11 +11,10 @@ use raft_actor::consensus::{
     Message, Payload, PreVote, PreVoteReply, RepairTarget, RequestVote, RequestVoteReply, Round, TargetMembership,
     TimeoutNow,
 };
-use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::encode;
-use raft_actor::internal::body::SnapshotId;
-use raft_actor::internal::body::{
-    Body, Forward, ForwardError, ForwardKind, ForwardReply, Pulse, SnapshotChunk, SnapshotOutcome, SnapshotReply,
+use raft_actor::envelope::{
+    Body, Envelope, Forward, ForwardError, ForwardKind, ForwardReply, Pulse, SnapshotChunk, SnapshotId,
+    SnapshotOutcome, SnapshotReply,
 };
 use raft_actor::internal::frame::LENGTH_BYTES;
 use raft_actor::transport::DirectoryId;

@@ -33,12 +33,11 @@ fn run(program: &Path, directory: &Path, steps: &[&str], ending: Ending) -> io::
     let mut child =
         spawn(Command::new(program).arg(directory).args(steps).stdin(Stdio::piped()).stdout(Stdio::piped()));
     let mut line = String::new();
-    BufReader::new(child.stdout.take().expect("it is a pipe")).read_line(&mut line)?;
-    if ending == Ending::Killed {
-        child.kill()?;
-    }
+    let read = BufReader::new(child.stdout.take().expect("it is a pipe")).read_line(&mut line);
+    let killed = if ending == Ending::Killed { child.kill() } else { Ok(()) };
     // This closes the program's input, which stops its nodes.
     let status = child.wait()?;
+    read.and(killed)?;
     assert!(!line.is_empty() && status.success() == (ending == Ending::Stopped), "{}: {status}", program.display());
     Ok(line)
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use raft_simulator::internal::history::{Action, Answer, Operation, Outcome};
+use raft_simulator::history::{Action, Answer, Operation, Outcome};
 use raft_test_clusters::{Client, poll};
 use serde_json::{Value, json};
 
@@ -111,7 +111,7 @@ fn change_of(operation: &Operation) -> Option<(u64, Value)> {
 
 #[cfg(test)]
 mod tests {
-    use raft_simulator::internal::history::History;
+    use raft_simulator::history::History;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use raft_actor::consensus::Role;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::Body;
 use raft_actor::remote::Sequence;
 use raft_simulator::{InterceptAction, Outcome, ScriptRequestId, Violation};
 

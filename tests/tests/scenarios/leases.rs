@@ -1,8 +1,7 @@
 //! Reads that a leader answers by its lease, and events that could make such an answer old.
 
 use raft_actor::consensus::{Message, Role};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{InterceptAction, ScriptRequestId, SimCluster, Violation};
 
 use crate::support::*;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::Role;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::Body;
 use raft_simulator::InterceptAction;
 
 use crate::support::*;

@@ -1,7 +1,7 @@
 //! Clients that number their writes.
 
 use raft_actor::consensus::{Message, Role};
-use raft_actor::internal::body::{Body, ForwardKind};
+use raft_actor::envelope::{Body, ForwardKind};
 use raft_actor::remote::Sequence;
 use raft_simulator::{InterceptAction, Outcome, SimCluster};
 

@@ -4,8 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use raft_actor::consensus::Settings;
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{InterceptAction, SimCluster};
 
 use crate::support::*;

@@ -1,8 +1,7 @@
 //! Snapshots: installation, crashes, and members that were away or are new.
 
 use raft_actor::consensus::LogIndex;
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_simulator::{FaultKind, InterceptAction};
 
 use crate::support::*;

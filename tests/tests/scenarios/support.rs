@@ -5,8 +5,7 @@ use std::time::Duration;
 use raft_actor::consensus::{
     AppendEntries, AppendEntriesReply, LogPosition, Message, NodeId, RequestVoteReply, Role, Settings,
 };
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::{ApplyContext, DesiredMembership, StateMachine, View};
 use raft_simulator::{InterceptAction, ObservedState, Outcome, Report, ScriptRequestId, Sim, SimCluster, Violation};
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use raft_actor::RaftClient;
 use raft_actor::consensus::{DiskSpace, Message, NodeId, Settings};
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::Body;
 use raft_simulator::{InterceptAction, SimClient, SimCluster};
 
 use crate::support::{Journal, Script, ScriptResult, ms, run_script_on, settings};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use raft_actor::internal::body::{ForwardError, ForwardReply};
+use raft_actor::envelope::{ForwardError, ForwardReply};
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::transport::ClientRequest;
 use tokio::sync::mpsc;

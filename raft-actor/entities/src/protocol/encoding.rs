@@ -1,8 +1,7 @@
 //! Encodes requests, and decodes their answers.
 
 use bytes::Bytes;
-use raft_actor::internal::contain_panic;
-use raft_actor::internal::remote;
+use raft_actor::internal::{contain_panic, remote};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::transport::DirectoryId;
 use raft_actor::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::internal::body::{ForwardError, ForwardKind};
+use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::{GroupId, NodeId};
 use tokio::sync::oneshot;
 

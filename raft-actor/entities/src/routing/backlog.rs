@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use raft_actor::GroupId;
 use raft_actor::consensus::Time;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::HostExtension;
-use raft_actor::internal::body::ForwardKind;
 
 use super::attempt::Attempt;
 

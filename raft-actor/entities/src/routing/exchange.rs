@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use raft_actor::NodeId;
-use raft_actor::internal::body::{Forward, ForwardError, ForwardKind, ForwardReply};
+use raft_actor::envelope::{Forward, ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::clock::Clock;
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::internal::{ExtensionListener, HostExtension};

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft_actor::NodeId;
+use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::internal::HostExtension;
-use raft_actor::internal::body::{ForwardError, ForwardKind};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::remote;
 use raft_actor::remote::{LastSeenAnswer, ObservedAnswer};
 use raft_actor::{GroupId, LogIndex, RaftClient};

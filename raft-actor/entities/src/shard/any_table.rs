@@ -7,8 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use raft_actor::extension::Declaration;
-use raft_actor::internal::CollectionsWithin;
-use raft_actor::internal::remote;
+use raft_actor::internal::{CollectionsWithin, remote};
 use raft_actor::{LogIndex, QueryContext, StateMachine};
 
 use super::keys::Keys;

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::{Backlog, Declaration};
-use raft_actor::internal::CollectionsWithin;
-use raft_actor::internal::is_encoded_size_at_most;
-use raft_actor::internal::remote;
+use raft_actor::internal::{CollectionsWithin, is_encoded_size_at_most, remote};
 use raft_actor::state_machine::decode_command;
 use raft_actor::{LogIndex, QueryContext, Snapshot};
 use serde::ser::SerializeSeq;

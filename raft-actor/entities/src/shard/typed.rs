@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::Hooks;
-use raft_actor::internal::KeyLimits;
-use raft_actor::internal::SalvagedState;
-use raft_actor::internal::remote;
+use raft_actor::internal::{KeyLimits, SalvagedState, remote};
 use raft_actor::state_machine::{ChangedTopics, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine};
 use serde::de::Error;

@@ -97,37 +97,50 @@ impl<M: actix::Message<Result: Serialize + DeserializeOwned> + Serialize + Deser
 /// ```
 #[macro_export]
 macro_rules! entities {
-    (@job $types:ident $name:ident $job:ty [$($entity:ty),+]) => {
-        impl $crate::JobMessage for $job {
+    (@job $types:ident $name:ident $job:ty, $plain:ty [$($entity:ty),+]) => {
+        impl $crate::JobMessage for $plain where $job: ::core::marker::Sized {
             type Types = $types;
             const NAME: &'static str = ::core::stringify!($name);
 
             fn encode_result(
                 __entity_type: &str,
                 __key: &str,
-                __done: $crate::Done<Self>,
+                __done: $crate::Done<$job>,
             ) -> ::core::option::Option<::core::result::Result<$crate::support::Bytes, $crate::support::Refusal>> {
                 #[allow(unused_imports)]
                 use $crate::support::result_probe::{Probe as __Probe, WithHandler as _, WithoutHandler as _};
                 $(if __entity_type == <$entity as $crate::Entity>::NAME {
-                    return (&__Probe::<$entity, Self>(::core::marker::PhantomData)).receiver().encode(__key, __done);
+                    return (&__Probe::<$entity, $job>(::core::marker::PhantomData)).receiver().encode(__key, __done);
                 })+
                 // A newer build has started the job.
                 ::core::option::Option::Some(::core::result::Result::Err($crate::support::Refusal::OtherBuild))
             }
         }
     };
-    (@jobs $types:ident $entities:tt $($name:ident: $job:ty),*) => {
-        $($crate::entities!(@job $types $name $job $entities);)*
+    (@jobs $types:ident $entities:tt $($name:ident: $job:ty => $plain:ty),*) => {
+        $($crate::entities!(@job $types $name $job, $plain $entities);)*
     };
     (
         $(#[$doc:meta])* $visibility:vis $types:ident { $($name:ident: $entity:ty),+ $(,)? }
         $(jobs { $($job_name:ident: $job:ty),* $(,)? })?
         $(changes { $($change_name:ident: $change:ty),* $(,)? })?
     ) => {
-        $crate::entities!(@jobs $types [$($entity),+] $($($job_name: $job),*)?);
+        $crate::entities!(
+            @checked $(#[$doc])* $visibility $types { $($name: $entity => $entity,)+ }
+            $(jobs { $($job_name: $job => $job,)* })?
+            $(changes { $($change_name: $change => $change,)* })?
+        );
+    };
+    // Each type comes in the form that `#[sharded]` has checked, and then as it is. The traits are implemented for the latter, because
+    // another crate could not tell a checked type from its own types. The bounds keep a failed check from causing further errors.
+    (
+        @checked $(#[$doc:meta])* $visibility:vis $types:ident { $($name:ident: $entity:ty => $plain:ty,)+ }
+        $(jobs { $($job_name:ident: $job:ty => $plain_job:ty,)* })?
+        $(changes { $($change_name:ident: $change:ty => $plain_change:ty,)* })?
+    ) => {
+        $crate::entities!(@jobs $types [$($entity),+] $($($job_name: $job => $plain_job),*)?);
 
-        $($(impl $crate::ChangeEvent for $change {
+        $($(impl $crate::ChangeEvent for $plain_change where $change: ::core::marker::Sized {
             type Types = $types;
             const NAME: &'static str = ::core::stringify!($change_name);
         })*)?
@@ -211,25 +224,25 @@ macro_rules! entities {
                 }
             }
 
-            $(impl __support::IsEntity for $entity {})+
+            $(impl __support::IsEntity for $plain where $entity: ::core::marker::Sized {})+
 
-            $(impl $crate::Entity for $entity {
+            $(impl $crate::Entity for $plain where $entity: ::core::marker::Sized {
                 type Types = $types;
                 const NAME: &'static str = ::core::stringify!($name);
 
-                fn wrap(__command: <Self as __support::StateMachine>::Command) -> __EntityCommand {
+                fn wrap(__command: <$entity as __support::StateMachine>::Command) -> __EntityCommand {
                     __EntityCommand::$name(__command)
                 }
 
                 #[inline]
-                fn unwrap_sent(__command: __EntityCommand) -> Option<<Self as __support::StateMachine>::Command> {
+                fn unwrap_sent(__command: __EntityCommand) -> Option<<$entity as __support::StateMachine>::Command> {
                     match __command {
                         __EntityCommand::$name(__command) => Some(__command),
                         _ => None,
                     }
                 }
 
-                fn unwrap(__response: __EntityResponse) -> Option<<Self as __support::StateMachine>::Response> {
+                fn unwrap(__response: __EntityResponse) -> Option<<$entity as __support::StateMachine>::Response> {
                     match __response {
                         __EntityResponse::$name(__response) => Some(__response),
                         _ => None,

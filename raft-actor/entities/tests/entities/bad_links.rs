@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::envelope::{Envelope, codec};
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::transport::{Hello, Inbound, LargePackets, LocalNetwork, LocalTransport, Outbound, Probe, Transport};
 use raft_actor::{RaftHost, Settings};
 use raft_actor_entities::EntityHost;

@@ -34,7 +34,7 @@ pub(super) async fn backup(http: HttpRequest, salvages: bool) -> Result<HttpResp
         return Err(InvalidRequest::ForeignPage.into());
     }
     refuse_if(chosen_group(&http)?.is_some(), ALL_SHARDS)?;
-    let timeout = support::timeout_unless_stale(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = web::timeout_unless_stale(&http, TIMEOUT_MS_DEFAULT)?;
     let admin = admin_of(&http).with_timeout(timeout.ok_or(InvalidRequest::NotForShards { advice: NEEDS_LEADERS })?);
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::octet_stream());
@@ -55,7 +55,7 @@ pub(super) async fn backup(http: HttpRequest, salvages: bool) -> Result<HttpResp
 /// Restores the backup in the body. The timeout holds for each step.
 pub(super) async fn restore(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     refuse_if(chosen_group(&http)?.is_some(), ALL_SHARDS)?;
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     let pieces = stream::try_unfold(body, |mut body| async {
         let piece = tokio::time::timeout(SILENCE_MAX, body.try_next()).await?.map_err(io::Error::other)?;
         io::Result::Ok(piece.map(|piece| (piece, body)))

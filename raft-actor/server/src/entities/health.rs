@@ -20,8 +20,8 @@ pub(super) async fn ready(http: HttpRequest, body: Payload) -> Result<HttpRespon
     if chosen_group(&http)?.is_some() {
         return AdminRoute::Ready.answer(Target::of_host(&http), http, body).await;
     }
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, READY_TIMEOUT_MS_DEFAULT)?);
-    if let Some(response) = support::membership_fault(&admin.directory()) {
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, READY_TIMEOUT_MS_DEFAULT)?);
+    if let Some(response) = web::membership_fault(&admin.directory()) {
         return Ok(response);
     }
     Ok(match admin.check_ready().await {

@@ -22,7 +22,7 @@ pub(super) async fn membership(http: HttpRequest, body: Payload) -> Result<HttpR
         is_for_one_shard(&http)?,
         "the cluster chooses the members of each shard. Choose no group, and add or remove a whole host",
     )?;
-    let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = web::timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let admin = admin_of(&http).with_timeout(timeout);
     let deadline = Instant::now() + timeout;
     let MembershipChange { former, wanted, is_forced, .. } = MembershipChange::read(body, timeout).await?;

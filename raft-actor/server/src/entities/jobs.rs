@@ -11,7 +11,7 @@ use crate::http::bodies::JobsRequest;
 use crate::job_orders::TIMEOUT_MS_DEFAULT;
 
 pub(super) async fn jobs(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     let group = chosen_group(&http)?;
     if http.method() != Method::POST {
         return list_shards(&admin, group, async |shard| Ok(json!({ "jobs": admin.jobs(shard).await? }))).await;

@@ -15,7 +15,7 @@ const TIMEOUT_MS_DEFAULT: u64 = 5_000;
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     let group = chosen_group(&http)?;
     if http.method() != Method::POST {
         return list_shards(&admin, group, async |shard| Ok(json!(admin.messages(shard).await?))).await;

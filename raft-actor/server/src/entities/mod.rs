@@ -149,7 +149,7 @@ impl Service for EntityService {
 
 /// `POST /raft/snapshot`: takes a snapshot of each group of this host, one after another.
 async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
-    let timeout = support::timeout(&http, TIMEOUT_MS_DEFAULT)?;
+    let timeout = web::timeout(&http, TIMEOUT_MS_DEFAULT)?;
     let mut indexes = Vec::new();
     let members = chosen_member(&http)?.map_or_else(|| admin_of(&http).host().admins(), |member| vec![member]);
     for member in members.iter().filter(|member| members.len() == 1 || !member.status().voters.is_empty()) {

@@ -24,7 +24,7 @@ async fn view_within(admin: &EntityAdmin, timeout: Duration) -> Result<ClusterVi
 
 pub(super) async fn cluster(http: HttpRequest) -> Result<HttpResponse> {
     let admin = admin_of(&http);
-    let view = view_within(admin, support::timeout(&http, TIMEOUT_MS_DEFAULT)?).await?;
+    let view = view_within(admin, web::timeout(&http, TIMEOUT_MS_DEFAULT)?).await?;
     let mut answer = json!(view);
     answer["hosts"] = describe_hosts(admin, &view);
     answer["shards"] = view.shards.iter().map(describe_shard).collect();
@@ -53,7 +53,7 @@ pub(super) async fn groups(http: HttpRequest) -> Result<HttpResponse> {
     let chosen = chosen_group(&http)?;
     let mut groups: Vec<_> = admin.shards().iter().map(describe_placement).collect();
     let mut hosts = Value::Null;
-    if let Some(timeout) = support::timeout_unless_stale(&http, TIMEOUT_MS_DEFAULT)? {
+    if let Some(timeout) = web::timeout_unless_stale(&http, TIMEOUT_MS_DEFAULT)? {
         let view = view_within(admin, timeout).await?;
         groups = view.shards.iter().map(describe_shard).collect();
         hosts = describe_hosts(admin, &view);
@@ -64,7 +64,7 @@ pub(super) async fn groups(http: HttpRequest) -> Result<HttpResponse> {
     for row in &mut groups {
         add_own_member(row, row["group"].as_u64().and_then(|group| local.get(&group)));
     }
-    let directory = support::describe_group(&admin.directory());
+    let directory = web::describe_group(&admin.directory());
     groups.extend(chosen.filter(|group| directory["group"] == *group).map(|_| directory.clone()));
     if chosen.is_some() && groups.is_empty() {
         return Err(InvalidRequest::NoSuchGroup.into());
@@ -91,7 +91,7 @@ fn describe_placement(shard: &ShardPlacement) -> Value {
 fn add_own_member(row: &mut Value, member: Option<&RaftAdmin>) {
     let voters = row["voters"].as_array().cloned().unwrap_or_default();
     let member = member.filter(|member| voters.contains(&json!(member.status().node_id)));
-    let mut own = member.map(support::describe_group).unwrap_or_default();
+    let mut own = member.map(web::describe_group).unwrap_or_default();
     row["learners"] =
         row["moving_to"].as_array().into_iter().flatten().filter(|host| !voters.contains(host)).cloned().collect();
     row["term"] = own["term"].take();

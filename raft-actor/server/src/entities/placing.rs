@@ -19,7 +19,7 @@ pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpRes
     if !is_for_one_shard(&http)? {
         return AdminRoute::Transfer.answer(Ok(Target::Group(admin_of(&http).directory())), http, body).await;
     }
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     let group = chosen_group(&http)?;
     let shard = admin.shards().into_iter().find(|shard| Some(shard.group.get()) == group);
     let shard = shard.ok_or(InvalidRequest::NoSuchGroup)?.shard;
@@ -32,7 +32,7 @@ pub(super) async fn transfer(http: HttpRequest, body: Payload) -> Result<HttpRes
 
 pub(super) async fn move_shard(http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     refuse_if(chosen_group(&http)?.is_some(), "a move names its shard, and not a group")?;
-    let admin = admin_of(&http).with_timeout(support::timeout(&http, TIMEOUT_MS_DEFAULT)?);
+    let admin = admin_of(&http).with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     let MoveRequest { shard, from, to } =
         read_json(body, SHORT_BYTES_MAX, |why| bad_body(&why, r#"{"shard":7,"from":2,"to":4}"#)).await?;
     admin.move_shard(shard, from, to).await.map_err(|error| http_error(&admin, error))?;

@@ -64,7 +64,7 @@ pub(crate) struct HostOptions {
     #[arg(value_parser = |text: &str| parse_time_within(text, "1s", "1d"))]
     stop_timeout: Duration,
     /// Run no jobs on this node, neither of outboxes nor of entities
-    #[arg(id = "raft-pause-jobs", long = "pause-jobs")]
+    #[arg(long = "pause-jobs")]
     pauses_jobs: bool,
     /// It depends on whether `--snapshot-every` is at its default.
     #[arg(skip = SnapshotPolicy::AsOrdered)]

@@ -1,7 +1,7 @@
 //! What happens if an option of the application has the name of an option of the node.
 //!
 //! An option whose clap id is its name with the prefix, such as `raft-key-ttl`, then takes that id as its name. The other options
-//! identify, connect or protect a node. Scripts and the commands that `raftctl` prints rely on their names, so the program is refused.
+//! identify, connect or protect a node. A script that gave one of them to the application would do harm, so the program is refused.
 
 use clap::{Arg, Command};
 

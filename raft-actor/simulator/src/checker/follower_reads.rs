@@ -4,7 +4,7 @@
 //! true one. It demands no more than the leader knows, because the follower was still in that term when it asked last.
 
 use raft_actor::consensus::{LogIndex, NodeId, ReadId, Term};
-use raft_actor::internal::body::{Forward, ForwardKind};
+use raft_actor::envelope::{Forward, ForwardKind};
 use raft_actor_spec::rules::Read;
 
 use super::Checker;

@@ -56,8 +56,7 @@ use std::collections::BTreeMap;
 
 use raft_actor::Settings;
 use raft_actor::consensus::{Effect, Input, LogIndex, LogPosition, NodeId, Raft, Round, Term, Time};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 pub(crate) use disk_interface::{Disks, DurableData, StoredEntry};
 pub use rare_situations::RareSituationCounts;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, Raft, Role, Term};
 
-use raft_actor::internal::body::SnapshotChunk;
-use raft_actor::internal::body::SnapshotId;
+use raft_actor::envelope::{SnapshotChunk, SnapshotId};
 
 use super::disk_interface::{Disks, holds};
 use super::log_matching::WrittenEntries;

@@ -1,7 +1,7 @@
 //! Checks snapshots, and what may be compacted because of them (§7, Figure 13).
 
 use raft_actor::consensus::{LogIndex, LogPosition, NodeId, SendSnapshotOrder, SnapshotMeta};
-use raft_actor::internal::body::SnapshotChunk;
+use raft_actor::envelope::SnapshotChunk;
 
 use super::ClusterRecords;
 use super::disk_interface::{Disks, DurableData};

@@ -8,8 +8,7 @@ use raft_actor::consensus::notation::TracedMemberState;
 use raft_actor::consensus::{
     Configuration, DirectoryId, Effect, GroupId, Input, LogIndex, LogPosition, Message, NodeId, Raft, Role, Term, Time,
 };
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::observer::Observer;
 
 use super::clients::Record;

@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_actor::consensus::{Effect, GroupId, Input, NodeId, Raft};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::observer::Observer;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{StartError, StopReason};

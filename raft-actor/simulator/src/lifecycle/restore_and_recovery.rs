@@ -6,8 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::task::Poll;
 
-use raft_actor::backup::BackupWriter;
-use raft_actor::backup::{BackupFile, BackupStream, NewCluster};
+use raft_actor::backup::{BackupFile, BackupStream, BackupWriter, NewCluster};
 use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::internal::backup::restore_on;
 use raft_actor::internal::sim_disk::SimDisk;

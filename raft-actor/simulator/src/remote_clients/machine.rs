@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use raft_actor::consensus::{GroupId, NodeId, Time};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::clock::Clock;
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::transport::{ClientRequest, FlowControlCredit};

@@ -63,7 +63,7 @@ impl ScriptedCluster {
 
     fn complete_read(&mut self, request: u64, times: u64, index: u64, answer: u64) -> Verdict {
         self.send_request(request, Request::ReadLocal(times));
-        self.replay.answered(request, LogIndex::new(index), &answer)
+        self.replay.answered(request, (LogIndex::new(index), QueryContext::default()), &answer)
     }
 }
 

@@ -6,7 +6,7 @@ use raft_actor::consensus::notation::{self, TracedMemberState};
 use raft_actor::consensus::{
     AppendOutcome, Effect, Entries, LogPosition, LogWrite, Message, NodeId, Payload, ProposalOutcome, TransferOutcome,
 };
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::Body;
 
 use crate::durable::payload_hash;
 use crate::stable_hash::StableHasher;

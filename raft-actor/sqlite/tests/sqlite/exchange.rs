@@ -4,8 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_actor::backup::BackupWriter;
-use raft_actor::backup::{BackupFile, NewCluster, restore};
+use raft_actor::backup::{BackupFile, BackupWriter, NewCluster, restore};
 use raft_actor_sqlite::{Sqlite, export, import, import_migrated};
 use rusqlite::Connection;
 

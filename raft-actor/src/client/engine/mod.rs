@@ -13,7 +13,7 @@
 //! ```
 //! use raft_actor::internal::engine::{Attempts, Next, Repetition, Route};
 //! use raft_actor::consensus::Time;
-//! use raft_actor::internal::body::ForwardError;
+//! use raft_actor::envelope::ForwardError;
 //!
 //! let mut attempts = Attempts::new(Repetition::SafeWrite, Route::Connection);
 //! attempts.begin(Time::ZERO);

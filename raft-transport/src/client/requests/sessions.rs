@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::engine::{ClientSession, Repetition};
 use raft_actor::internal::remote;
 use tokio::time::Instant;

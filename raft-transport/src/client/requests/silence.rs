@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use raft_actor::internal::body::ForwardKind;
+use raft_actor::envelope::ForwardKind;
 use raft_actor::internal::engine::Repetition;
 use raft_actor::internal::remote;
 use tokio::sync::oneshot;

@@ -5,7 +5,7 @@
 //! the node is alive.
 
 use bytes::Bytes;
-use raft_actor::internal::body::{ForwardError, ForwardKind, ForwardReply};
+use raft_actor::envelope::{ForwardError, ForwardKind, ForwardReply};
 use raft_actor::internal::remote;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -14,8 +14,7 @@ use raft_actor::consensus::{
     AppendEntries, Commands, Configuration, Effect, Effects, Entries, Entry, GroupId, HardState, Input, Log, LogIndex,
     LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, Role, Round, Settings, StartState, Term, Time,
 };
-use raft_actor::envelope::{Envelope, codec};
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope, codec};
 use raft_actor::log_storage::{GroupWrite, LogStorage, Wal, WalOptions};
 use tempfile::TempDir;
 

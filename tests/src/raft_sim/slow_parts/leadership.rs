@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{Message, NodeId};
+use raft_actor::envelope::Body;
 use raft_actor::handle::SlowPart;
-use raft_actor::internal::body::Body;
 use raft_simulator::{InterceptAction, Violation};
 
 use super::{CAN_SERVE, CheckResult, PROGRESS, SECOND, Scene};

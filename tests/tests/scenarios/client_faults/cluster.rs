@@ -10,8 +10,8 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, pending};
 use raft_actor::client::RequestError;
 use raft_actor::consensus::{GroupId, NodeId, Role};
+use raft_actor::envelope::Body;
 use raft_actor::handle::QueueLimits;
-use raft_actor::internal::body::Body;
 use raft_actor_entities::EntityHost;
 use raft_actor_entities::prelude::*;
 use raft_simulator::internal::programs::{Program, World};
@@ -49,6 +49,7 @@ impl Update<Append> for List {
 }
 
 replicated_actor!(List { commands { append: Append } });
+// This also tests that a crate can have entities beside those that one of its libraries declares with `#[sharded]`.
 entities!(Lists { list: List });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! Damaged logs: what they may lose, what they count for, and when they are repaired.
 
 use raft_actor::consensus::{DamageId, DirectoryId, IdentityInput, Input, LogIndex, Message, NodeId, TimeoutNow};
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::model_cluster::{ModelCluster, envelope};
 use super::{assert_violation, node};

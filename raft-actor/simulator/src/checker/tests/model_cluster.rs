@@ -9,8 +9,7 @@ use raft_actor::consensus::{
     LeaseReadSettings, Log, LogIndex, LogPosition, LogWrite, Message, NodeId, Payload, ProposalId, Raft, ReadId,
     ReadKind, Role, SendEntriesOrder, Settings, SnapshotMeta, StartState, Term, Time, WriteSeq,
 };
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::Body;
+use raft_actor::envelope::{Body, Envelope};
 
 use super::{at, node};
 use crate::checker::{Checker, DurableData, StoredEntry, Verdict};

@@ -4,9 +4,7 @@ use raft_actor::consensus::{
     Effect, GroupId, Input, InstallSnapshot, LogIndex, LogPosition, LogWrite, Message, PeerInput, Role, Round,
     SendSnapshotOrder, Settings, SnapshotInput, SnapshotMeta, WriteSeq,
 };
-use raft_actor::envelope::Envelope;
-use raft_actor::internal::body::SnapshotId;
-use raft_actor::internal::body::{Body, SnapshotChunk};
+use raft_actor::envelope::{Body, Envelope, SnapshotChunk, SnapshotId};
 
 use super::model_cluster::ModelCluster;
 use super::sessions::{KEEP_ALIVE, MAY_OPEN, session_command};
