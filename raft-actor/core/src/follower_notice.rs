@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// What a follower tells its leader besides its replies.
 ///
-/// Programs match all variants of [`Message`](crate::Message), so that enum cannot grow. The follower's node gets a notice
+/// A new variant of [`Message`](crate::Message) would be a frame that the last release refuses. The follower's node gets a notice
 /// from [`Raft::notice_for`](crate::Raft::notice_for), and the leader's node passes it on as
 /// [`PeerInput::FollowerNotice`](crate::PeerInput::FollowerNotice). A notice may be lost, late or repeated. Safety does
 /// not depend on it.

@@ -33,7 +33,7 @@ use crate::state_machine::SnapshotError;
 use crate::state_machine::snapshots::APPLY_RECORD_FILE;
 use crate::transport::DirectoryId;
 
-/// The application's files that [`recover`] copies. Released programs rely on this list, so it never changes.
+/// The application's files that [`recover`] copies.
 const COPIED_BY_DEFAULT: &[&str] = &["state", "program"];
 
 /// Returns what [`recover`] would do, without changing anything. The node must not run.

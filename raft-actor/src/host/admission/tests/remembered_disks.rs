@@ -71,7 +71,7 @@ fn waiting_host_refuses_no_disk_of_the_leader_that_it_has_heard() {
     let place = tempfile::tempdir().expect("a directory");
     let gate = joined_gate(place.path());
     gate.record_group_join(GROUP);
-    gate.verdict(&hello(3, 33), &NOTHING).expect("it knows no founding yet");
+    gate.verdict(&hello(3, 33), &with_entries(NOTHING)).expect("it knows no founding yet");
     assert!(gate.accepts(3.into(), SenderRole::Leader).0);
     assert_eq!(gate.verdict(&Hello { incarnation: UNKNOWN, ..hello(3, 34) }, &NOTHING), Ok(()));
 }

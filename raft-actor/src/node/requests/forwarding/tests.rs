@@ -16,7 +16,9 @@ use crate::envelope::{Body, Envelope, ForwardKind};
 use crate::handle::{MembershipError, RaftHandle, ReadError, TransferError, WriteError};
 use crate::test_counter::Counter;
 use crate::tests::in_virtual_time;
-use crate::transport::{DirectoryId, FlowControlCredit, Hello, Inbound, Outbound, Transport};
+use crate::transport::{
+    DirectoryId, FlowControlCredit, Founding, FoundingWithPeers, Hello, Inbound, MembershipClaims, Outbound, Transport,
+};
 use crate::{Placement, RaftHost};
 
 const KINDS: [ForwardKind; 4] =
@@ -62,12 +64,14 @@ impl FakeNetwork {
 
 impl Transport for FakeNetwork {
     fn start(self: Box<Self>, own: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
-        let new_host = inbound.credentials();
+        let founding = Founding::Directories([DirectoryId(1), own.directory, DirectoryId(3)].into());
+        let ancestry = Some(FoundingWithPeers { founding, peers: Default::default() });
+        let founder = MembershipClaims { ancestry, carrier: true, ..MembershipClaims::default() };
         for peer in [1, 3] {
             let directory = DirectoryId(peer);
             let address = format!("test:{peer}");
             inbound
-                .admit_with(&Hello { node: peer.into(), directory, address, ..own.clone() }, &new_host)
+                .admit_with(&Hello { node: peer.into(), directory, address, ..own.clone() }, &founder)
                 .expect("a founder");
         }
         self.peers().inbound = Some(inbound);
