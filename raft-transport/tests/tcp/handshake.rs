@@ -83,7 +83,7 @@ fn invalid_handshake_reply_is_retried() {
         refusal: &'static str,
         text: &'static str,
     }
-    let later = NewerRefusal { refusal: "TooOld", text: "this node is too old" };
+    let later = NewerRefusal { refusal: "TooLoud", text: "this node is too loud" };
     let mut damaged = welcome(7, 1);
     *damaged.last_mut().unwrap() ^= 1;
     let answers: [(&str, Vec<u8>); 9] = [

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_actor::envelope::Envelope;
@@ -76,9 +77,35 @@ async fn released_reports_of_builds_and_precedences_pass_in_both_directions() {
     }
 }
 
+/// Returns the greetings of the releases up to 0.1.2, which send no introductions, and those of the later ones.
+fn greetings() -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let is_too_old = |file: &PathBuf| {
+        ["f00ddb2", "a7a3dc3d", "5cf14c36"].iter().any(|commit| file.ends_with(format!("{commit}/greeting.bin")))
+    };
+    files("greeting.bin").into_iter().partition(is_too_old)
+}
+
+#[actix_rt::test]
+async fn release_that_is_too_old_is_told_the_way_on() {
+    let (too_old, _) = greetings();
+    assert_eq!(too_old.len(), 3);
+    for file in too_old {
+        let (raft, address) = greeted_host().await;
+        let mut connection = TcpStream::connect(address).await.expect("it listens");
+        connection.write_all(&fs::read(file).expect("it is there")).await.expect("it is connected");
+        let mut answer = vec![0; connection.read_u32().await.expect("it answers") as usize];
+        connection.read_exact(&mut answer).await.expect("it answers");
+        assert_eq!(answer[..2], [0, 3], "a refusal");
+        assert!(String::from_utf8_lossy(&answer).contains("Upgrade all nodes to 0.1.6 first, or stop all nodes"));
+        assert!(raft.admin().joining().is_empty());
+        raft.shutdown().await;
+    }
+}
+
 #[actix_rt::test]
 async fn released_joiner_is_admitted_with_its_labels() {
-    for file in files("greeting.bin") {
+    let (_, supported) = greetings();
+    for file in supported {
         let (raft, address) = greeted_host().await;
         let mut connection = TcpStream::connect(address).await.expect("it listens");
         connection.write_all(&fs::read(file).expect("it is there")).await.expect("it is connected");
