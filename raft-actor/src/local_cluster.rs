@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use raft_actor_core::{GroupId, NodeId, Settings};
 
 use crate::handle::{RaftAdmin, RaftHandle};
+use crate::host::group_options::founded_by_majority;
 use crate::host::{
     GROUP, GroupError, GroupOptions, HostBuilder, MemberOptions, NodeThread, Placement, RaftHost, StartError,
     member_option_setters,
 };
-use crate::internal::options::founded_by_majority;
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
 use crate::transport::LocalNetwork;

@@ -211,7 +211,7 @@ impl AdmissionGate {
             return (Err(Refusal::Cluster { ours: self.hello.cluster.clone() }), orders);
         }
         // Such a host would send no introductions, so its messages would silently not count.
-        let Some(history) = ClaimedLogHistory::of(other, credentials).filter(|_| credentials.carrier) else {
+        let Some(history) = ClaimedLogHistory::of(other, credentials) else {
             return (Err(Refusal::TooOld), orders);
         };
         let mut state = self.state();

@@ -38,7 +38,7 @@ pub(crate) mod extension;
 mod forgotten_peers;
 mod group_error;
 mod group_lifecycle;
-mod group_options;
+pub(crate) mod group_options;
 mod group_table;
 mod group_threads;
 mod inbound;

@@ -1,10 +1,10 @@
 //! What only our own packages use: the entities, SQLite, the transport, the server, `raftctl` and the simulator. Each of them
 //! depends on exactly this version, so all of it may change in any release.
 
-pub(crate) mod options;
+mod options;
 mod values;
 
-pub use options::{accept_any_replay, founded_by_majority, mark_snapshot_every_as_default};
+pub use options::{accept_any_replay, mark_snapshot_every_as_default};
 pub use values::{decode_without_loss, hash_table_within, is_encoded_size_at_most, nest, nested};
 
 pub use crate::busy_poll::gathering::gather_requests;
@@ -13,6 +13,7 @@ pub use crate::client::delivery::{HostedJob, Workers};
 pub use crate::collections::search::CollectionsWithin;
 pub use crate::contained_panics::{contain_panic, contain_panic_in_future, is_panic_for_hook};
 pub use crate::host::extension::{ExtensionListener, HostExtension};
+pub use crate::host::group_options::founded_by_majority;
 pub use crate::host::salvage::SalvagedState;
 pub use crate::log_storage::directory::DataDirectory;
 pub use crate::log_storage::identity::Identity;

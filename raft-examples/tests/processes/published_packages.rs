@@ -69,7 +69,7 @@ clap = {{ version = "4", features = ["derive"] }}
 mimalloc = {{ version = "0.1", default-features = false }}
 raft-actor = {{ version = "{version}", features = ["actix-web"] }}
 raft-actor-entities = "{version}"
-raft-actor-server = {{ version = "{version}", default-features = false }}
+raft-actor-server = {{ version = "{version}", default-features = false, features = ["entities"] }}
 # No program uses this. No other test builds it without TLS.
 raft-kv = {{ version = "{version}", default-features = false }}
 raft-transport = "{version}"

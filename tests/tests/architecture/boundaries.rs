@@ -91,7 +91,9 @@ fn examples_use_no_plumbing() {
             // These names are common words too.
             "fn" if ["extend", "handle", "tables", "unwrap", "workers", "wrap"].contains(name) => false,
             "fn" => [".", "::", "fn "].iter().any(|before| text.contains(&format!("{before}{name}("))),
-            _ => paths.iter().any(|path| path.starts_with("raft_") && names(path).any(|part| part == *name)),
+            "mod" => paths.iter().any(|path| path.starts_with("raft_") && names(path).any(|part| part == *name)),
+            // The other hidden items are fields, and parts of the macros' expansions.
+            _ => false,
         };
         found.extend(hidden.iter().filter(is_used).map(|(_, name)| format!("{file}: `{name}`")));
     }

@@ -105,9 +105,9 @@ fn framework_does_not_depend_on_its_transports() {
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "revision remedy contained_panics manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events builds envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
-    handle nested replication node host remote extension local_cluster test_counter web prelude";
+    handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 
-/// A module uses only those before it, so there is no cycle. Only the last two may use the crate's re-exports.
+/// A module uses only those before it, so there is no cycle. Only the last three may use the crate's re-exports.
 #[test]
 fn modules_use_only_lower_modules() {
     let order: Vec<&str> = MODULE_ORDER.split_whitespace().collect();
@@ -122,7 +122,7 @@ fn modules_use_only_lower_modules() {
         for (number, line) in source.product_code() {
             // A macro's `$crate::` is resolved where the macro is used.
             let line = line.replace("$crate::", "");
-            if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 2) > own) {
+            if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 3) > own) {
                 found.push(format!("{}:{number}: {}", source.path, line.trim()));
             }
         }

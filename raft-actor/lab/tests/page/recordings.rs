@@ -96,7 +96,8 @@ fn compaction_is_read_under_both_names() {
         ));
         tab.open_file(&format!("{name}.jsonl"), "asLines(short)");
         tab.seek(1_000_000);
-        let told: Vec<String> = tab.get("raft.show(), sentences()");
+        let told: Vec<String> =
+            tab.get("raft.show(), raft.story.linesAt(raft.player.now_us, true, Infinity).map(({text}) => text)");
         assert!(told.iter().any(|sentence| sentence.contains("the log through entry 77")), "{name}: {told:?}");
     }
 }

@@ -46,8 +46,11 @@ pub(super) struct ClaimedLogHistory {
 }
 
 impl ClaimedLogHistory {
-    /// Returns the history of a host that introduces itself, or `None` if it names no founding.
+    /// Returns the history of a host that introduces itself, or `None` if it is too old to name a founding, or to send introductions.
     pub(super) fn of(hello: &Hello, credentials: &MembershipClaims) -> Option<Self> {
+        if !credentials.carrier {
+            return None;
+        }
         // An incarnation that the host has learned since its start is in the credentials.
         let incarnation = if hello.incarnation == UNKNOWN { credentials.incarnation } else { hello.incarnation };
         Some(Self { directory: hello.directory, incarnation, ancestry: credentials.ancestry.clone()? })
