@@ -1,8 +1,7 @@
-//! Looks at the data of a stopped node, and lets a node serve alone after a majority was lost for good, or after
-//! all members have stopped at a fatal entry.
+//! Lets a node serve alone after a majority was lost for good.
 //!
-//! These functions work on the files of a node that does not run. They do not know the state machine. `raftctl inspect`
-//! and `raftctl recover` call them, and [RECOVERY](crate::manual::operate::recovery) says when to use which.
+//! These functions work on the files of a node that does not run. They do not know the state machine. `raftctl recover` calls
+//! them, and [RECOVERY](crate::manual::operate::recovery) says when. To inspect a data directory or drop a fatal entry, use `raftctl` itself.
 //! [`StoredLog`] reads the commands of a log, also while the node runs.
 //!
 //! | file | what it is about |
