@@ -57,12 +57,6 @@ impl RunFailure {
         self.invariant == other.invariant
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `is_same_failure`"]
-    pub fn is_like(&self, other: &Self) -> bool {
-        self.is_same_failure(other)
-    }
-
     /// Returns the last events before the violation, to print with it.
     pub fn last_events(&self) -> &[String] {
         &self.trace[self.trace.len().saturating_sub(LAST_EVENTS)..]

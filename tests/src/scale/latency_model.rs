@@ -77,12 +77,6 @@ impl<'a> Deployment<'a> {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `latency_ms`"]
-    pub fn takes_ms(&self, operation: Operation, client: usize) -> f64 {
-        self.latency_ms(operation, client)
-    }
-
     /// Returns how long a write takes, as a mean over these clients.
     pub fn mean_write_ms(&self, clients: &[usize]) -> f64 {
         let sum: f64 = clients.iter().map(|client| self.latency_ms(Operation::Write, *client)).sum();

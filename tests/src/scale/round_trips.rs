@@ -17,12 +17,6 @@ impl RoundTripTimes {
         Self::parse(CLOUD).expect("a test reads this file")
     }
 
-    #[doc(hidden)]
-    #[deprecated = "use `of_cloud_regions`"]
-    pub fn of_cloud() -> Self {
-        Self::of_cloud_regions()
-    }
-
     /// Reads a table in CSV. Its first line is `from,PLACE,PLACE,...`. One line for each place follows, in the same order,
     /// with the times from there in milliseconds. The time from a place to itself may be left out. Empty lines and lines
     /// that begin with `#` are skipped.

@@ -104,7 +104,7 @@ fn examples_use_no_plumbing() {
 #[test]
 fn nothing_is_deprecated() {
     let mut found = Vec::new();
-    for (file, text) in LIBRARIES.into_iter().chain(EXAMPLES).chain(["raft-actor/ctl/src"]).flat_map(code_in) {
+    for (file, text) in ["raft-actor", "raft-transport", "raft-examples", "tests/src"].into_iter().flat_map(code_in) {
         let items = text.split("#[deprecated").skip(1).filter_map(|item| item.split_once("]\n")?.1.lines().next());
         found.extend(items.filter(|item| !item.contains(" __")).map(|item| format!("{file}: {}", item.trim())));
     }
