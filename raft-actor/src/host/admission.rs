@@ -210,7 +210,7 @@ impl AdmissionGate {
         if other.cluster != self.hello.cluster {
             return (Err(Refusal::Cluster { ours: self.hello.cluster.clone() }), orders);
         }
-        // Such a host would send no introductions, so its messages would silently not count.
+        // A host that is too old sends no introductions, so its messages would silently not count.
         let Some(history) = ClaimedLogHistory::of(other, credentials) else {
             return (Err(Refusal::TooOld), orders);
         };
