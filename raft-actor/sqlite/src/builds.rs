@@ -55,7 +55,7 @@ impl Sqlite {
     pub(crate) fn encode_note(&self, has_older_build: bool) -> Vec<u8> {
         let is_provisional = self.settings.as_ref().is_some_and(|settings| settings.is_provisional);
         let schema = if is_provisional { self.own.schema.clone() } else { None };
-        let note = Note { schema, has_older_build, ..self.own.clone() };
+        let note = Note { schema, requires_schema: is_provisional, has_older_build, ..self.own.clone() };
         rmp_serde::to_vec_named(&note).expect("a note has only texts and numbers")
     }
 

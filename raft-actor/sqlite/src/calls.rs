@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use raft_actor::Bytes;
 use raft_actor::internal::remote::Malformed;
@@ -18,6 +17,7 @@ use rusqlite::{Connection, Result, ffi};
 use crate::connection::{GuardedConnection, RESULT_BYTES_MAX};
 use crate::errors::{Cause, SqlError, error, unless_refused};
 use crate::functions::BYTES_PER_STEP;
+use crate::misfit::LastMisfit;
 use crate::rows::JsonTexts;
 use crate::{Rows, Statement, Value};
 
@@ -50,8 +50,8 @@ pub struct Transaction<'a> {
     /// The error that has ended the transaction, and what the function was told of it.
     ended: Option<(rusqlite::Error, SqlError)>,
     late_statements: u32,
-    /// Whether the function could not parse some rows.
-    has_misfit: Arc<AtomicBool>,
+    /// Set if the function could not parse some rows.
+    last_misfit: LastMisfit,
     json: JsonTexts,
 }
 
@@ -81,7 +81,7 @@ impl Transaction<'_> {
             ..SqlError::of(error)
         };
         match result {
-            Ok(Ok(rows)) => Ok(Rows { has_misfit: Some(Arc::clone(&self.has_misfit)), json: self.json, ..rows }),
+            Ok(Ok(rows)) => Ok(Rows { last_misfit: Some(self.last_misfit.clone()), json: self.json, ..rows }),
             Ok(Err(error)) => Err(describe(&error)),
             Err(error) => {
                 let refusal = describe(&error);
@@ -136,7 +136,6 @@ impl Functions {
     ) -> Result<Rows> {
         let function = self.by_name.get(name).ok_or_else(|| error(ffi::SQLITE_ERROR, unknown(name, "this build")))?;
         let version = version_of(&connection.db)?;
-        let has_misfit = Arc::default();
         let mut transaction = Transaction {
             connection,
             run,
@@ -144,12 +143,13 @@ impl Functions {
             statements: 0,
             ended: None,
             late_statements: 0,
-            has_misfit,
+            last_misfit: LastMisfit::default(),
             json: self.json,
         };
         // The framework logs the panics of a supervised program. Any program survives a panic after its transaction has ended.
         let returned = raft_actor::internal::contain_panic(|| function.call(&mut transaction, arguments));
-        let misses_schema = transaction.has_misfit.load(Relaxed);
+        let misfit = transaction.last_misfit.take();
+        let misses_schema = misfit.is_some();
         if misses_schema {
             connection.hooks.lock().details.cause = Some(Cause::FunctionMissesSchema);
         }
@@ -183,11 +183,17 @@ impl Functions {
                     columns: vec!["result".to_owned()],
                     rows,
                     changed: 0,
-                    has_misfit: None,
+                    last_misfit: None,
                     json: JsonTexts::Parsed,
                 })
             }
             Ok(Err(returned)) => {
+                // The transaction is rolled back either way, so members may differ in this text.
+                if let Some(misfit) = misfit
+                    && misfit.is_quoted_in(&returned)
+                {
+                    return Err(error(ffi::SQLITE_MISMATCH, misfit.report()));
+                }
                 connection.hooks.lock().details.returned = Some(returned);
                 Err(error(ffi::SQLITE_CONSTRAINT_FUNCTION, format!("the function {name} has returned an error")))
             }

@@ -182,7 +182,7 @@ impl GuardedConnection {
             columns,
             rows,
             changed: if self.db.total_changes() == changed_before { 0 } else { self.db.changes() },
-            has_misfit: None,
+            last_misfit: None,
             json: JsonTexts::Parsed,
         })
     }

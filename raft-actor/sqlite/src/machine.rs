@@ -19,7 +19,6 @@ use crate::calls::Callable;
 use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::{Failure, error};
-use crate::exchange::UNKNOWN_SCRIPT;
 use crate::functions::Moment;
 use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::old_rules::{self, RuleSet};
@@ -91,12 +90,14 @@ impl Drop for DirectoryLock {
 impl Sqlite {
     /// Opens the file `state.db` in a directory of its own.
     ///
-    /// A new cluster begins with the `schema` of its first leader, on all members. Changing the text later has no effect on that
-    /// cluster, so change the tables with [migrations](Self::with_migrations).
+    /// A new cluster begins with the `schema` of its first leader, and its database records that text. An edit would change no table,
+    /// so change the tables with [migrations](Self::with_migrations). A new member with another text serves nothing. An imported or
+    /// restored database records the text with which it is first opened, as does one from before this check.
     ///
     /// # Errors
     /// If the files cannot be used, are in use or are damaged, or if `schema` is not valid. Also if the file is a database from
-    /// elsewhere, which has to be [imported](crate::import).
+    /// elsewhere, which has to be [imported](crate::import), or if it has recorded another schema. The error then has the recorded
+    /// text. White space and comments do not count.
     pub fn open(directory: impl Into<PathBuf>, schema: &str) -> io::Result<Self> {
         let directory = std::path::absolute(directory.into())?;
         fs::create_dir_all(directory.join(COPIES))?;
@@ -133,6 +134,7 @@ impl Sqlite {
             _lock: DirectoryLock(lock),
         };
         machine.read_settings().map_err(|error| machine.damage.describe(error))?;
+        machine.check_schema()?;
         Ok(machine)
     }
 
@@ -148,7 +150,9 @@ impl Sqlite {
     /// If the database has had more scripts, or another one under one of these numbers. White space does not count.
     pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
         self.own.migrations = scripts.into_iter().map(|script| script.as_ref().to_owned()).collect();
-        self.check_migrations().map(|()| self)
+        self.check_migrations()?;
+        self.note_pending_migration();
+        Ok(self)
     }
 
     /// Lists a function that commands and queries can call.
@@ -199,38 +203,6 @@ impl Sqlite {
         }
         Arc::make_mut(&mut self.writer.functions.by_name).insert(name, function);
         self.readers.set_functions(self.writer.functions.clone());
-    }
-
-    fn check_migrations(&self) -> io::Result<()> {
-        let applied = applied_migrations(self.writer.db()).map_err(|error| self.damage.describe(error))?;
-        let words = |script| str::trim_start_matches(script, '\u{feff}').split_whitespace();
-        if let Some(at) = applied
-            .iter()
-            .zip(&self.own.migrations)
-            .position(|(applied, listed)| applied != UNKNOWN_SCRIPT && words(applied).ne(words(listed)))
-        {
-            return Err(io::Error::other(format!(
-                "migration {} of this build is not the one that the database has had. List that one again, and add new migrations at the \
-                 end. The table raft_sqlite_migrations has its script, which begins with: {:.200}",
-                at + 1,
-                applied[at].trim()
-            )));
-        }
-        if applied.len() > self.own.migrations.len() {
-            let is_imported = applied.last().is_some_and(|script| script == UNKNOWN_SCRIPT);
-            let or = if is_imported {
-                ", or import the file again with fewer --migrations; the schema does not count"
-            } else {
-                ""
-            };
-            return Err(io::Error::other(format!(
-                "the database has had migration {}, and this build lists only {}. Run a build that lists them all{or}",
-                applied.len(),
-                self.own.migrations.len()
-            )));
-        }
-        self.note_pending_migration();
-        Ok(())
     }
 
     /// Reads what the library keeps in a database that was just opened or replaced.
@@ -568,6 +540,13 @@ impl OnDisk for Sqlite {
             self.commit_transaction().map_err(|error| self.damage.describe(error))?;
         }
         self.apply_leaders_preamble(preamble)
+    }
+
+    fn on_loaded(&mut self, is_backup: bool) -> io::Result<()> {
+        if is_backup && let Some(settings) = &mut self.settings {
+            settings.schema = None;
+        }
+        self.check_schema()
     }
 
     /// A build that has withdrawn the migration reports nothing.

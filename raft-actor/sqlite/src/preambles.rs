@@ -13,6 +13,7 @@ use rusqlite::{OpenFlags, ffi};
 use tempfile::TempDir;
 
 use crate::connection::open_plain;
+use crate::edits::refuse_edit;
 use crate::errors::{Failure, error};
 use crate::functions::Moment;
 use crate::guard::Mode;
@@ -90,6 +91,7 @@ impl Sqlite {
         let note = (!preamble.note.is_empty()).then(|| rmp_serde::from_slice::<Note>(preamble.note)).transpose();
         let note = note.map_err(|error| unsupported(format!("the leader's note is of a newer build: {error}")))?;
         let mut next = self.settings.clone().unwrap_or_default();
+        next.schema = next.schema.or_else(|| self.own.schema.clone());
         next.unix_ms = millis(preamble.unix_time);
         next.time_ms = millis(preamble.time);
         next.seed = Bytes::copy_from_slice(&preamble.seed);
@@ -99,7 +101,7 @@ impl Sqlite {
         next.scarce_bytes = preamble.scarce_bytes;
         next.revision = preamble.revision;
         self.writer.revision = preamble.revision;
-        if let Some(Note { engine, schema, flags, migrations, has_older_build }) = note {
+        if let Some(Note { engine, schema, requires_schema, flags, migrations, has_older_build }) = note {
             next.builds = Some(KnownBuilds { migrations: migrations.len(), has_older_build });
             let takes_schema = preamble.is_first && self.settings.as_ref().is_none_or(|own| own.is_provisional);
             let schema = if takes_schema { schema } else { None };
@@ -108,6 +110,9 @@ impl Sqlite {
                 self.own.engine.check_fits(&engine).map_err(unsupported)?;
             }
             if let Some(schema) = schema {
+                if requires_schema {
+                    refuse_edit(self.own.schema.as_deref(), &schema).map_err(unsupported)?;
+                }
                 next.flags = self.begin_with(&schema, moment)?;
             } else if next.leader.is_none() {
                 next.flags = self.keep_usable(flags)?;

@@ -1,14 +1,13 @@
 //! The result of a statement, and how its rows become the application's types.
 
-use std::fmt::{self, Display};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::fmt;
 
 use rusqlite::ffi;
-use serde::de::value::{BorrowedBytesDeserializer, Error, MapDeserializer, SeqDeserializer};
+use serde::de::value::{BorrowedBytesDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IgnoredAny, IntoDeserializer, Visitor};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
+use crate::misfit::{LastMisfit, Misfit};
 use crate::{SqlError, Value};
 
 /// The result of a [`Statement`](crate::Statement).
@@ -23,7 +22,7 @@ pub struct Rows {
     pub changed: u64,
     /// Tells the function that has read these rows that they do not fit its type, as when `SELECT *` lacks a new column.
     #[serde(skip)]
-    pub(crate) has_misfit: Option<Arc<AtomicBool>>,
+    pub(crate) last_misfit: Option<LastMisfit>,
     #[serde(skip)]
     pub(crate) json: JsonTexts,
 }
@@ -48,7 +47,7 @@ impl PartialEq for Rows {
 
 impl fmt::Debug for Rows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { columns, rows, changed, has_misfit: _, json: _ } = self;
+        let Self { columns, rows, changed, last_misfit: _, json: _ } = self;
         f.debug_struct("Rows").field("columns", columns).field("rows", rows).field("changed", changed).finish()
     }
 }
@@ -63,7 +62,8 @@ impl Rows {
     /// such as `time::Date`, gets any other text. In revision 6, the function of a command refuses that text.
     ///
     /// # Errors
-    /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20).
+    /// If a row does not fit. The error names the row and the column, and has the code `SQLITE_MISMATCH` (20). The
+    /// decoder's words may quote a stored value, so only the log has them, and the [`Function`](crate::Function) that parses the row.
     pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Result<Vec<T>, SqlError> {
         (0..self.rows.len()).map(|number| self.parse_row(number)).collect()
     }
@@ -89,14 +89,15 @@ impl Rows {
         {
             return Ok(row);
         }
-        Err(self.mismatch(number, &error))
+        Err(self.mismatch(number, error))
     }
 
-    fn mismatch(&self, number: usize, error: &dyn Display) -> SqlError {
-        if let Some(has_misfit) = &self.has_misfit {
-            has_misfit.store(true, Relaxed);
-        }
-        SqlError::new(ffi::SQLITE_MISMATCH, format!("row {}: {:.1000}", number + 1, error.to_string()))
+    /// A function gets the decoder's words. They are taken out of the error that it returns.
+    fn mismatch(&self, number: usize, misfit: Misfit) -> SqlError {
+        let misfit = misfit.explained(|text| format!("row {}: {text:.1000}", number + 1));
+        let Some(last_misfit) = &self.last_misfit else { return SqlError::new(ffi::SQLITE_MISMATCH, misfit.report()) };
+        last_misfit.set(misfit.clone());
+        SqlError::new(ffi::SQLITE_MISMATCH, misfit.whole)
     }
 }
 
@@ -109,10 +110,10 @@ struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn only_one(mut self) -> Result<Cell<'a>, Error> {
+    fn only_one(mut self) -> Result<Cell<'a>, Misfit> {
         match (self.left.len(), self.left.next()) {
             (1, Some((_, value))) => Ok(Cell(value, self.json)),
-            (count, _) => Err(Error::custom(format!("it has {count} columns, which need a struct or a tuple"))),
+            (count, _) => Err(Misfit::of_shape(format!("it has {count} columns, which need a struct or a tuple"))),
         }
     }
 }
@@ -121,63 +122,68 @@ fn read_column<'a, S: DeserializeSeed<'a>>(
     seed: S,
     (name, value): (&String, &'a Value),
     json: JsonTexts,
-) -> Result<S::Value, Error> {
+) -> Result<S::Value, Misfit> {
     let advice = if *value == Value::Null { "; NULL needs an Option" } else { "" };
-    seed.deserialize(Cell(value, json)).map_err(|error| Error::custom(format!("column {name}: {error}{advice}")))
+    seed.deserialize(Cell(value, json))
+        .map_err(|error| error.explained(|text| format!("column {name}: {text}{advice}")))
 }
 
 impl<'a> de::MapAccess<'a> for Columns<'a> {
-    type Error = Error;
+    type Error = Misfit;
 
-    fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    fn next_key_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
         self.next = self.left.next();
         self.next.map(|(name, _)| seed.deserialize(de::value::BorrowedStrDeserializer::new(name))).transpose()
     }
 
-    fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Error> {
-        read_column(seed, self.next.take().ok_or_else(|| Error::custom("a value was read before its name"))?, self.json)
+    fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Misfit> {
+        read_column(
+            seed,
+            self.next.take().ok_or_else(|| Misfit::of_shape("a value was read before its name"))?,
+            self.json,
+        )
     }
 }
 
 impl<'a> de::SeqAccess<'a> for Columns<'a> {
-    type Error = Error;
+    type Error = Misfit;
 
-    fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+    fn next_element_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
         self.left.next().map(|column| read_column(seed, column, self.json)).transpose()
     }
 }
 
 macro_rules! forward_to_only_column {
     ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+        fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
             self.only_one()?.$method(visitor)
         }
     )*};
 }
 
 impl<'a> Deserializer<'a> for Columns<'a> {
-    type Error = Error;
+    type Error = Misfit;
 
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         visitor.visit_map(self)
     }
 
-    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         visitor.visit_seq(self)
     }
 
-    fn deserialize_tuple<V: Visitor<'a>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_tuple<V: Visitor<'a>>(self, length: usize, visitor: V) -> Result<V::Value, Misfit> {
         match self.left.len() {
             count if count == length => visitor.visit_seq(self),
-            count => Err(Error::custom(format!("it has {count} columns, and the tuple has {length}"))),
+            count => Err(Misfit::of_shape(format!("it has {count} columns, and the tuple has {length}"))),
         }
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, length: usize, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, length: usize, visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_tuple(length, visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Misfit> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -186,7 +192,7 @@ impl<'a> Deserializer<'a> for Columns<'a> {
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Error> {
+    ) -> Result<V::Value, Misfit> {
         self.only_one()?.deserialize_enum(name, variants, visitor)
     }
 
@@ -217,10 +223,10 @@ impl<'a> Cell<'a> {
     }
 
     /// Gives the value as it is to a type that has asked for a list or a map.
-    fn visit_without_json<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn visit_without_json<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if self.1 == JsonTexts::Parsed && matches!(self.0, Value::Text(_)) {
-            let explain = |error| {
-                Error::custom(format!("the text is not the expected JSON, and does not fit as a text: {error}"))
+            let explain = |error: Misfit| {
+                error.explained(|text| format!("the text is not the expected JSON, and does not fit as a text: {text}"))
             };
             self.deserialize_any(visitor).map_err(explain)
         } else {
@@ -232,16 +238,16 @@ impl<'a> Cell<'a> {
 type Json<'a> = serde_json::Deserializer<serde_json::de::StrRead<'a>>;
 
 /// Reads a whole text as JSON.
-fn read_json<'a, T>(text: &'a str, read: impl FnOnce(&mut Json<'a>) -> serde_json::Result<T>) -> Result<T, Error> {
+fn read_json<'a, T>(text: &'a str, read: impl FnOnce(&mut Json<'a>) -> serde_json::Result<T>) -> Result<T, Misfit> {
     let mut json = Json::from_str(text);
     let value = read(&mut json).and_then(|value| json.end().map(|()| value));
-    value.map_err(|error| Error::custom(format!("the text is not the expected JSON: {error}")))
+    value.map_err(|error| Misfit::custom(error).explained(|text| format!("the text is not the expected JSON: {text}")))
 }
 
 impl<'a> Deserializer<'a> for Cell<'a> {
-    type Error = Error;
+    type Error = Misfit;
 
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         match self.0 {
             Value::Null => visitor.visit_unit(),
             Value::Integer(number) => visitor.visit_i64(*number),
@@ -254,7 +260,7 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         }
     }
 
-    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if let Value::Integer(number) = self.0 {
             visitor.visit_bool(*number != 0)
         } else {
@@ -262,11 +268,11 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         }
     }
 
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if *self.0 == Value::Null { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
-    fn deserialize_bytes<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_bytes<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if let Value::Blob { blob } = self.0 {
             visitor.visit_borrowed_bytes(blob)
         } else {
@@ -274,19 +280,19 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         }
     }
 
-    fn deserialize_byte_buf<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_byte_buf<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_bytes(visitor)
     }
 
-    fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_str<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_bytes(visitor)
     }
 
-    fn deserialize_string<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_string<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_bytes(visitor)
     }
 
-    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         if let Some(text) = self.json('[') {
             return read_json(text, |json| json.deserialize_seq(visitor));
         }
@@ -294,27 +300,27 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         SeqDeserializer::new(blob.iter().copied()).deserialize_any(visitor)
     }
 
-    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Misfit> {
         let Some(text) = self.json('{') else { return self.visit_without_json(visitor) };
         read_json(text, |json| json.deserialize_map(visitor))
     }
 
-    fn deserialize_struct<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_struct<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_map(visitor)
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_tuple_struct<V: Visitor<'a>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value, Misfit> {
         match self.1 {
             JsonTexts::Parsed | JsonTexts::Required => self.deserialize_seq(visitor),
             JsonTexts::Kept => self.deserialize_any(visitor),
         }
     }
 
-    fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Misfit> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Misfit> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -323,7 +329,7 @@ impl<'a> Deserializer<'a> for Cell<'a> {
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Error> {
+    ) -> Result<V::Value, Misfit> {
         let Value::Text(text) = self.0 else { return self.deserialize_any(visitor) };
         let has_content = text.starts_with('{') && !variants.contains(&text.as_str());
         if has_content && self.json('{').is_some() {

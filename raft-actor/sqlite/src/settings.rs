@@ -67,6 +67,9 @@ pub(crate) struct Note {
     pub(crate) engine: Engine,
     /// The leader's schema, if its database has had no command.
     pub(crate) schema: Option<String>,
+    /// Whether the members must have that schema too. Before version 0.2.0, a program could edit its text after the founding.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) requires_schema: bool,
     /// The flags that the leader's schema sets.
     #[serde(default)]
     pub(crate) flags: Vec<String>,
@@ -112,6 +115,9 @@ pub(crate) struct Settings {
     /// The number of applied migrations when a call was last refused because it needs the next ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) early_call_at: Option<usize>,
+    /// The text of the program's schema. `None` after an import, and if a version before 0.2.0 has written the settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) schema: Option<String>,
 }
 
 impl Default for Settings {
@@ -127,6 +133,7 @@ impl Default for Settings {
             scarce_bytes: None,
             builds: None,
             early_call_at: None,
+            schema: None,
             revision: revision::NEWEST,
         }
     }

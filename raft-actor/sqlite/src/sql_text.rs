@@ -19,6 +19,18 @@ fn tokens(mut sql: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(next).filter(|token| !token.starts_with("--") && !token.starts_with("/*"))
 }
 
+/// Returns whether two scripts differ only in white space, in comments, and in the semicolons at their ends.
+pub(crate) fn is_same_script(one: &str, other: &str) -> bool {
+    fn words(script: &str) -> Vec<&str> {
+        let mut words = Vec::from_iter(tokens(script.trim_start_matches('\u{feff}')));
+        while words.last() == Some(&";") {
+            words.pop();
+        }
+        words
+    }
+    words(one) == words(other)
+}
+
 /// Returns the first letters and digits of a statement in lower case, without its comments.
 pub(crate) fn first_letters(mut sql: &str) -> String {
     let mut letters = String::new();

@@ -16,7 +16,7 @@ use super::open_storage::StorageLocation;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::disk_commits::{self, StoredRecordTracker, StoredState};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, Sessions, StateOwner};
+use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, Sessions, StateOwner, confirm_loaded};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -156,6 +156,7 @@ impl OpenedGroup {
                 check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
             }
             sessions.replace(machine.load(&mut file.body())?);
+            confirm_loaded(machine.on_disk(), file.meta(), &sessions)?;
             // The state machine may have replaced its files, and its records with them.
             let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored: None };
             loaded.persist_loaded_snapshot(machine, owner)?;

@@ -69,7 +69,7 @@ pub(crate) use parts::backlog::SharedBacklog;
 pub(crate) use parts::migrating::{ForeignLoad, load_any_schema};
 pub(crate) use parts::replies::BatchCallers;
 pub(crate) use parts::requests::{ReadRequests, WriteRequests};
-pub(crate) use parts::saving::{check_stored, freeze, load_foreign, load_past, load_sessions, save};
+pub(crate) use parts::saving::{check_stored, confirm_loaded, freeze, load_foreign, load_past, load_sessions, save};
 pub(crate) use parts::sessions::{Sessions, SharedSessions};
 pub(crate) use parts::streaming::StreamedSnapshot;
 pub(crate) use parts::{disk_commits, guard, sessions, supervision, views, waiters};

@@ -29,7 +29,7 @@ pub(crate) async fn begin_with(backup: &Path, build: impl Build) -> Cluster {
     cluster
 }
 
-async fn back_up(cluster: &Cluster, file: &Path) {
+pub(crate) async fn back_up(cluster: &Cluster, file: &Path) {
     let mut stream = cluster.any().admin().stream_backup().await.expect("served");
     let mut writer = BackupWriter::create(file).expect("new");
     std::io::copy(&mut stream, &mut writer).expect("there is space");

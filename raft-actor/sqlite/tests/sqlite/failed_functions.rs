@@ -173,6 +173,20 @@ fn function_of_a_command_parses_json_only_from_revision_6_on() {
 }
 
 #[test]
+fn caller_gets_no_stored_value_from_a_row_that_does_not_fit() {
+    const CARD: &str = "SELECT '4111-ada' card";
+    const READ: Function<(), usize, String> =
+        Function::new("read", |db, ()| Ok(db.run(Statement::new(CARD))?.parse::<(i64,)>()?.len()));
+    let expected = "row 1: column card: a value does not fit its type; the log says why";
+    let mut alone = Alone::new(revision::NEWEST, |directory: &Path| Ok(shop(directory)?.with_function(READ)));
+    let rows = alone.apply(command(CARD)).expect("valid").remove(0);
+    assert_eq!(rows.parse::<(i64,)>().map_err(String::from), Err(expected.to_owned()));
+    let response = alone.apply(vec![READ.with(()).into()]).map(|mut results| results.remove(0));
+    let returned = <Sqlite as HandlesQuery<FunctionCall<usize, String>>>::unwrap_answer(response);
+    assert_eq!(returned, Some(Err(expected.to_owned())));
+}
+
+#[test]
 fn function_of_a_command_refuses_a_date_only_in_revision_6() {
     const DUE: Function<(), String> =
         Function::new("due", |db, ()| match db.run(Statement::new("SELECT '2027-02-01' due"))?.parse::<(Day,)>() {

@@ -6,6 +6,7 @@ mod cluster;
 mod corners;
 mod damage;
 mod determinism;
+mod edited_schema;
 mod exchange;
 mod failed_commits;
 mod failed_functions;

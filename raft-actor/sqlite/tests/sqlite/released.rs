@@ -12,7 +12,7 @@ use rusqlite::Connection;
 use crate::cluster::{Build, Cluster, text};
 use crate::exchange::begin_with;
 
-const SCHEMA: &str = "PRAGMA recursive_triggers = ON; CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE);
+pub(crate) const SCHEMA: &str = "PRAGMA recursive_triggers = ON; CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE);
 CREATE TABLE posts (id REFERENCES t ON DELETE CASCADE); CREATE TABLE log (a, b);
 CREATE TRIGGER keep AFTER DELETE ON t BEGIN INSERT INTO log VALUES (old.v, 'deleted'); END";
 const SELECT: &str = "SELECT * FROM log ORDER BY rowid";

@@ -95,7 +95,7 @@ fn converted_lists_maps_structs_and_variants_are_read_back() {
 fn row_that_does_not_fit_is_named_with_its_column() {
     assert_refused(
         select("SELECT 1 id UNION ALL SELECT -1").parse::<(u32,)>(),
-        "row 2: column id: invalid value: integer `-1`",
+        "row 2: column id: a value does not fit its type",
     );
     assert_refused(select("SELECT NULL id").parse::<Item<'_>>(), "NULL needs an Option");
     assert_refused(select("SELECT 1 id").parse::<Item<'_>>(), "missing field `name`");

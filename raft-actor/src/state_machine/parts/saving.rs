@@ -14,6 +14,7 @@ use crate::clock::{Clock, SimulatedWork};
 use crate::contained_panics::contain_panic;
 use crate::encoding::skipped::Unread;
 use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::on_disk::OnDisk;
 use crate::state_machine::api::panics::panic_message;
 use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::api::snapshot::Snapshot;
@@ -103,6 +104,20 @@ pub(crate) fn load<S: StateMachine>(
 ) -> Result<Sessions, SnapshotError> {
     let sessions = load_sessions(body)?;
     load_past(machine, known, (sessions, body), None, None).map(|(sessions, _)| sessions)
+}
+
+/// Tells a state machine on disk which snapshot it has just loaded, with these sessions. Fails if it refuses that state.
+pub(crate) fn confirm_loaded(
+    disk: Option<&mut dyn OnDisk>,
+    snapshot: &SnapshotMeta,
+    sessions: &Sessions,
+) -> Result<(), SnapshotError> {
+    let Some(disk) = disk else { return Ok(()) };
+    // Only the first snapshot of a history ends among the indexes that were left out. A restore that keeps the indexes leaves none
+    // out, and its snapshot ends at the configuration of its only member.
+    let ends_in_gap = sessions.gaps.contains(snapshot.position.index);
+    let keeps_indexes = snapshot.position == snapshot.configured_at && snapshot.configuration.members().len() == 1;
+    disk.on_loaded(ends_in_gap || keeps_indexes).map_err(|source| SnapshotError::Machine { action: "load", source })
 }
 
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`]. Fails for another schema.

@@ -141,6 +141,7 @@ impl<S: StateMachine> MachineRunner<S> {
             (sessions, unread, None)
         };
         drop(body);
+        saving::confirm_loaded(self.state.machine.on_disk(), file.meta(), &sessions).map_err(unusable)?;
         let file = match unadopted {
             Some(received) => {
                 drop(file);

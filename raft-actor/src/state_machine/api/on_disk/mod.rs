@@ -277,6 +277,16 @@ pub trait OnDisk {
         Ok(PreambleOutcome { version: preamble.version, ends_replay: false })
     }
 
+    /// Lets the machine refuse a state that it has just [loaded](crate::Snapshot::load), before the [`commit`](Self::commit) of that
+    /// state. `is_backup` says whether a [restore](crate::backup::restore) has begun the cluster with it.
+    ///
+    /// # Errors
+    /// If this build must not continue from that state. The member stops, or does not start.
+    fn on_loaded(&mut self, is_backup: bool) -> io::Result<()> {
+        let _ = is_backup;
+        Ok(())
+    }
+
     /// Returns why the next migration was refused, for the [status](crate::Status::refused_migration). Called when the machine starts,
     /// and after each batch and each `load`.
     fn refused_migration(&self) -> Option<&str> {
