@@ -3,7 +3,7 @@
 //! Nothing here has to survive: a claim that is not reported ends at its deadline, which counts as a failed attempt. A
 //! message is only claimed when the worker can begin with it, so a slow worker leaves the backlog in the outbox.
 //!
-//! **No message holds up the others for longer than its claim.** After that, the attempt is *overdue*: it is reported as
+//! **No message holds up the others for longer than its claim is renewed.** After that, the attempt is *overdue*: it is reported as
 //! failed, and its loop claims the next message. The attempt goes on beside the loops, and its answer is still reported.
 //! Otherwise a message whose work always takes longer than a claim would never be finished.
 //!
@@ -326,11 +326,13 @@ impl Deliverer {
         let Some(mut running) = self.begin(claimed) else {
             return Some(FinishedAttempt { id, attempt, retry_ms: None });
         };
-        // An attempt with renewals can lose its claim without being overdue.
-        let may_have_twin = attempt > 1 || self.options.renews_up_to > self.options.wait_max();
+        // An attempt with renewals can lose its claim without being overdue. A first attempt has no twin before that, so it costs no read.
+        let claim = self.options.wait_max();
+        let watch_after =
+            if attempt > 1 { Some(WATCH_AFTER) } else { (self.options.renews_up_to > claim).then_some(claim) };
         tokio::select! {
             biased;
-            finished = self.wait_for_answer(&mut running, may_have_twin) => {
+            finished = self.wait_for_answer(&mut running, watch_after) => {
                 self.is_worker_silent.store(false, Ordering::Relaxed);
                 return finished;
             }
@@ -344,9 +346,9 @@ impl Deliverer {
                 return Some(FinishedAttempt { id, attempt, retry_ms: Some(0) });
             }
         }
-        tracing::warn!(id = %running.name, attempt, claim = ?self.options.claim_for,
-            "the worker has not answered within its claim, so this attempt counts as failed. If the work needs more time, \
-             raise DeliveryOptions::claim_for or renew_up_to. If it waits for a limit of its own, use host_concurrency instead");
+        tracing::warn!(id = %running.name, attempt, limit = ?self.options.renews_up_to.max(claim),
+            "the worker has not answered within its time limit, so this attempt counts as failed. If the work needs more time, \
+             raise DeliveryOptions::renew_up_to. If it waits for a limit of its own, use host_concurrency instead");
         self.mark_overdue((id, attempt));
         let report = running.delivery.report(Err(Retry), self.options.retry_delays);
         // The receiver lives as long as the loops.
@@ -372,8 +374,8 @@ impl Deliverer {
         let _: Either<_, ((), _)> = select(self.outbox.sleep(longest), pin!(renew)).await;
     }
 
-    /// Returns the report of an attempt, or `None` if it was cancelled.
-    async fn wait_for_answer(&self, running: &mut Running, may_have_twin: bool) -> Option<FinishedAttempt> {
+    /// Returns the report of an attempt, or `None` if it was cancelled. `watch_after`: from when on the attempt may have a twin.
+    async fn wait_for_answer(&self, running: &mut Running, watch_after: Option<Duration>) -> Option<FinishedAttempt> {
         let Delivery { id, attempt, origin, .. } = running.delivery;
         let answer = tokio::select! {
             biased;
@@ -397,7 +399,7 @@ impl Deliverer {
                     Some(Err(Retry))
                 }
             },
-            () = self.message_ends(id), if may_have_twin => {
+            () = self.message_ends(id, watch_after) => {
                 if let Some(job) = &running.job {
                     job.forget_result();
                 }
@@ -418,9 +420,10 @@ impl Deliverer {
         Some(running.delivery.report(answer?, self.options.retry_delays))
     }
 
-    /// Waits until a message has left the outbox.
-    async fn message_ends(&self, id: u64) {
-        self.outbox.sleep(WATCH_AFTER).await;
+    /// Waits until a message has left the outbox. It begins to look after `watch_after`, or never.
+    async fn message_ends(&self, id: u64, watch_after: Option<Duration>) {
+        let Some(watch_after) = watch_after else { return pending().await };
+        self.outbox.sleep(watch_after).await;
         while self.outbox.wait(Some(id), &|status| status.has_ended).await.is_err() {
             self.outbox.sleep(5 * PAUSE_AFTER_ERROR).await;
         }
@@ -438,7 +441,7 @@ impl Deliverer {
     }
 
     async fn report_late_answer(&self, mut running: Running) {
-        let mut finished = self.wait_for_answer(&mut running, true).await;
+        let mut finished = self.wait_for_answer(&mut running, Some(WATCH_AFTER)).await;
         drop(running);
         while finished.is_some() {
             self.try_step(&mut finished, false).await;

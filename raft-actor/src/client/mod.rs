@@ -319,9 +319,9 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
 
     /// Passes the messages of an [`Outbox`](crate::collections::Outbox) to an async function, while the future runs. Spawn
     /// it on every node, or in any number of remote clients: each message is claimed through the log, so one worker has
-    /// it at a time, unless that takes longer than its [claim](DeliveryOptions::claim_for).
+    /// it at a time, unless that takes longer than its [time limit](DeliveryOptions::renew_up_to).
     ///
-    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim. The message is then delivered again
+    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts that limit. The message is then delivered again
     /// after a delay, and the other messages go on. A success still counts after the claim has ended, and cancels the other
     /// attempts. The node's shutdown [waits for running attempts](crate::HostBuilder::stop_grace), so keep this future until then.
     ///
@@ -481,6 +481,8 @@ impl RequestError for ReadError {
     }
 
     fn unreadable_answer(reason: &str) -> Self {
-        Self::UnreadableAnswer { reason: crate::callers::advise_on_decoder_error(reason).into() }
+        let reason = crate::callers::advise_on_decoder_error(reason);
+        tracing::warn!("this node cannot read an answer: {reason}");
+        Self::UnreadableAnswer { reason: reason.into() }
     }
 }

@@ -91,6 +91,11 @@ async fn node_with(jobs: &[Job]) -> (RaftHandle<Jobs>, Vec<u64>) {
     (raft, ids)
 }
 
+/// An attempt is overdue as soon as its first claim ends.
+fn without_renewals() -> DeliveryOptions {
+    DeliveryOptions::default().renew_up_to(Duration::ZERO)
+}
+
 /// Fails instead of hanging if the future takes an hour of virtual time.
 async fn within_an_hour<T>(future: impl Future<Output = T>) -> T {
     let clock = Clock::start();
@@ -124,13 +129,15 @@ fn assert_bad_jobs_stop_no_others(deliver: fn(RaftHandle<Jobs>)) {
 
 #[test]
 fn bad_messages_stop_no_function() {
-    assert_bad_jobs_stop_no_others(|raft| drop(actix::spawn(raft.deliver_to(DeliveryOptions::default(), work))));
+    assert_bad_jobs_stop_no_others(|raft| drop(actix::spawn(raft.deliver_to(without_renewals(), work))));
 }
 
 #[test]
 fn bad_messages_stop_no_actor_that_is_started_again() {
     assert_bad_jobs_stop_no_others(|raft| {
-        actix::spawn(async move { while raft.deliver(Worker.start().recipient()).await.is_ok() {} });
+        actix::spawn(async move {
+            while raft.deliver_with(Worker.start().recipient(), without_renewals()).await.is_ok() {}
+        });
     });
 }
 
@@ -196,7 +203,7 @@ fn worker_that_always_outlasts_its_claim_finishes_a_backlog() {
     in_virtual_time(async {
         let (raft, _) = node_with(&[Job::SucceedSlowly; 60]).await;
         let begun = Rc::default();
-        actix::spawn(raft.deliver(BlockingWorker(Rc::clone(&begun)).start().recipient()));
+        actix::spawn(raft.deliver_with(BlockingWorker(Rc::clone(&begun)).start().recipient(), without_renewals()));
         await_status(&raft, |status| status.pending == 0).await;
         assert!(begun.borrow().len() < 90, "most repetitions in its mailbox are cancelled: {begun:?}");
     });
@@ -208,7 +215,7 @@ fn attempts_that_hang_use_bounded_memory() {
         let (raft, _) = node_with(&[Job::Hang; 100]).await;
         let alive = Arc::new(());
         let weak = Arc::downgrade(&alive);
-        actix::spawn(raft.deliver_to(DeliveryOptions::default(), move |delivery| {
+        actix::spawn(raft.deliver_to(without_renewals(), move |delivery| {
             let alive = weak.upgrade();
             async move { work(delivery).await.map(|()| drop(alive)) }
         }));
@@ -293,6 +300,16 @@ fn shutdown_releases_a_message_that_outlasts_the_grace() {
 }
 
 #[test]
+fn slow_job_runs_once_by_default() {
+    in_virtual_time(async {
+        let (raft, _) = node_with(&[Job::SucceedSlowly]).await;
+        let attempts = spawn_worker(&raft, DeliveryOptions::default(), work);
+        assert_eq!(attempts_after(2 * SLOW, &attempts).await, [1]);
+        assert_eq!(await_status(&raft, |_| true).await.pending, 0);
+    });
+}
+
+#[test]
 fn claim_is_renewed_up_to_the_longest_duration() {
     for (job, pending, later) in [(Job::SucceedSlowly, 0, vec![]), (Job::Hang, 1, vec![2])] {
         in_virtual_time(async {
@@ -329,7 +346,7 @@ fn success_ends_the_other_attempts_of_its_worker() {
         let (raft, _) = node_with(&[Job::Hang]).await;
         let alive = Arc::new(());
         let weak = Arc::downgrade(&alive);
-        let attempts = spawn_worker(&raft, DeliveryOptions::default(), move |delivery| {
+        let attempts = spawn_worker(&raft, without_renewals(), move |delivery| {
             let alive = weak.upgrade();
             async move { if delivery.attempt == 3 { Ok(()) } else { work(delivery).await.map(|()| drop(alive)) } }
         });
@@ -343,7 +360,7 @@ fn late_success_ends_the_attempt_of_another_worker() {
     in_virtual_time(async {
         let (raft, _) = node_with(&[Job::SucceedSlowly]).await;
         let alive = Arc::new(());
-        let slow = spawn_worker(&raft, DeliveryOptions::default(), work);
+        let slow = spawn_worker(&raft, without_renewals(), work);
         let weak = Arc::downgrade(&alive);
         assert_eq!(attempts_after(SLOW / 6, &slow).await, [1]);
         let hanging = spawn_worker(&raft, DeliveryOptions::default().claim_for(10 * SLOW), move |_| {

@@ -102,7 +102,7 @@ type Worker = dyn Fn(JobId, u32, RetryTime, DueJob) -> BoxFuture<'static, Result
 impl<T: EntityTypes> Entities<T> {
     /// Runs the jobs `M` of the shards that this host leads, while the future runs. Run it on every host, for example as a task of its `Server`.
     ///
-    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its claim, and the job then runs again after a delay. To give up,
+    /// An attempt fails if `work` returns [`Retry`], panics, or outlasts its [time limit](DeliveryOptions::renew_up_to), and the job then runs again after a delay. To give up,
     /// return a result that says so. By default, each shard runs one such job at a time, and
     /// [`host_concurrency`](DeliveryOptions::host_concurrency) limits all together.
     ///

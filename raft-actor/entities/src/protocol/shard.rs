@@ -406,6 +406,9 @@ pub(crate) struct MirrorStatus {
     pub(crate) is_unused: bool,
     pub(crate) has_events: bool,
     pub(crate) lacks_scan: bool,
+    /// The first and the last position that this shard can have given since its founding or its restore. An older build names none.
+    #[serde(default)]
+    pub(crate) own_positions: Option<(LogIndex, LogIndex)>,
     pub(crate) version: u32,
     pub(crate) revision: u32,
 }

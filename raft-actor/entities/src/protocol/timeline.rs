@@ -62,6 +62,11 @@ impl Timeline {
         self.index(entry, INDEXES_PER_ENTRY - 1)
     }
 
+    /// Returns the index after which the last restore has continued, or 0.
+    pub(crate) fn restored_at(&self) -> LogIndex {
+        self.lost.last().map_or(LogIndex::ZERO, |(_, end)| *end)
+    }
+
     fn index(&self, entry: LogIndex, message: u64) -> LogIndex {
         LogIndex::new(
             self.index_base.saturating_add(entry.get().saturating_mul(INDEXES_PER_ENTRY)).saturating_add(message),

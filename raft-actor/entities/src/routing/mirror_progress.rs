@@ -24,7 +24,7 @@ pub(crate) struct Progress {
     shard: u32,
     behind_since: Mutex<Option<Time>>,
     pub(crate) unfinished_scans: AtomicU32,
-    pub(crate) has_warned_of_unused: AtomicBool,
+    pub(crate) has_warned_of_foreign_rows: AtomicBool,
 }
 
 impl Progress {
@@ -43,7 +43,7 @@ impl RunningMirrors {
             shard,
             behind_since: Mutex::default(),
             unfinished_scans: 0.into(),
-            has_warned_of_unused: false.into(),
+            has_warned_of_foreign_rows: false.into(),
         });
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|other| other.strong_count() > 0);

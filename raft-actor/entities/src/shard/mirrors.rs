@@ -34,7 +34,7 @@ impl MirrorMarks {
             .extend((self.version_began > LogIndex::ZERO).then(|| (kind.into(), self.version_began)));
     }
 
-    /// `early_at`: the version at which a build with a later one begins a scan. `None` if a scan has ended.
+    /// `early_at`: the version at which a build with a later one begins a scan. `None` for any scan that begins.
     pub(super) fn on_scan(&mut self, kind: Key, early_at: Option<u32>, version: u32) {
         match early_at {
             Some(at) if at < version => _ = self.incomplete_through.insert(kind, self.version_began),

@@ -68,8 +68,7 @@ impl ShardCore {
                 if let Part::CompleteChanges = part {
                     let through = state.mirrors.incomplete_through(&name, outside.changes.contains_key(&name));
                     // A backup does not say which copies were incomplete.
-                    let restored_at = timeline.lost.last().map_or(LogIndex::ZERO, |(_, end)| *end);
-                    sent.get_or_insert_default().lost.push((LogIndex::ZERO, through.max(restored_at)));
+                    sent.get_or_insert_default().lost.push((LogIndex::ZERO, through.max(timeline.restored_at())));
                 }
                 ShardAnswer::Feed(
                     answer?,
@@ -137,6 +136,7 @@ impl ShardCore {
                 is_unused: state.stage == Stage::Unused,
                 has_events: outside.changes.contains_key(&name),
                 lacks_scan: state.mirrors.scanned.as_ref().is_some_and(|scanned| !scanned.contains(&name)),
+                own_positions: Some((timeline.restored_at().next(), timeline.index_after(progress.index))),
                 version: ctx.version(),
                 revision: ctx.revision(),
             }),

@@ -131,7 +131,7 @@ async fn visit_five(pages: &Entities<New>) -> Outcome {
 }
 
 #[actix_rt::test]
-async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Outcome {
+async fn mirror_gets_bounded_parts_and_scans_again_for_a_position_without_a_history() -> Outcome {
     let (cluster, pages) = start().await?;
     let database = Database::default();
     let catch_up = async |visits| {
@@ -148,7 +148,7 @@ async fn mirror_gets_bounded_parts_and_scans_again_for_a_foreign_history() -> Ou
     assert_eq!(catch_up(2).await, [(false, 2, true), (false, 2, true), (false, 1, true)]);
 
     let history = database.lock().positions[0].history;
-    database.lock().positions[0].history += 1;
+    database.lock().positions[0].history = 0;
     database.lock().rows.insert((0, "foreign".into()), 9);
     assert_eq!(catch_up(2).await, scan);
     assert_eq!((database.lock().positions[0].history, (1..1 << 53).contains(&history)), (history, true));
@@ -232,8 +232,7 @@ async fn mirror_added_in_a_rolling_upgrade_misses_no_write() -> Outcome {
     Ok(())
 }
 
-/// The early mirror ends after its scan, or between storing the scan and telling the shard. In that case the shard first learns of a
-/// finished scan from another mirror, after the version has risen.
+/// The early mirror ends after its scan, or before it learns that the scan is stored.
 #[actix_rt::test]
 async fn mirror_that_scanned_before_its_version_scans_again() -> Outcome {
     let catch_up = async |host: &EntityHost<Newer>, database: &Database, hangs: bool, visits| {
@@ -290,22 +289,38 @@ async fn mirror_of_an_unused_shard_is_behind_until_a_foreign_position_is_deleted
 }
 
 #[actix_rt::test]
-async fn mirror_without_a_history_scans_after_a_restore() -> Outcome {
-    let (old, pages) = start().await?;
-    let database = Database::default();
-    let position = pages.shards().await?[0].position().await?.get();
-    database.lock().positions[0] = MirrorPosition::new(0, position);
-    let new = LocalEntityCluster::<New>::start(1, EntityOptions::new(1)).await?;
-    let restored = new.node(1).with_timeout(PATIENCE);
-    let writer = database.clone();
-    in_time(restored.wait_for_version(1)).await?;
-    new.admin(1)
-        .restore(futures_util::stream::iter([Ok(back_up(old.admin(1)).await?.into())]), SystemTime::now())
-        .await?;
-    let store = move |update| ready(writer.lock().store(update));
-    actix_rt::spawn(restored.mirror(|page: Page<1>| Visits::<1>(page.0), move |_| ready(Ok(position)), store));
-    wait_until(|| database.has(&[1; 5])).await;
-    assert_eq!(database.lock().updates, [(true, 5, true)]);
+async fn mirror_keeps_the_rows_that_a_backup_lacks_until_its_position_is_deleted() -> Outcome {
+    for has_history in [true, false] {
+        let database = Database::default();
+        let mirror = |pages: &Entities<New>| {
+            if has_history {
+                return database.mirror(pages);
+            }
+            let reader = database.clone();
+            let writer = database.clone();
+            let position = move |_| ready(Ok(reader.lock().positions[0].position));
+            let store = move |update| ready(writer.lock().store(update));
+            actix_rt::spawn(pages.mirror(|page: Page<1>| Visits::<1>(page.0), position, store))
+        };
+        let (old, pages) = start().await?;
+        let backup = back_up(old.admin(1)).await?;
+        pages.entity::<Page<1>>("late").call(Visit).await?;
+        let first = mirror(&pages);
+        wait_until(|| database.has(&[1; 6])).await;
+        first.abort();
+        assert!(first.await.is_err());
+
+        let new = LocalEntityCluster::<New>::start(1, EntityOptions::new(1)).await?;
+        let restored = new.node(1).with_timeout(PATIENCE);
+        in_time(restored.wait_for_version(1)).await?;
+        new.admin(1).restore(futures_util::stream::iter([Ok(backup.into())]), SystemTime::now()).await?;
+        mirror(&restored);
+        let is_waiting = || new.admin(1).mirrors().iter().any(|report| report.stalled_for.as_secs() > 0);
+        wait_until(|| is_waiting() || !database.has(&[1; 6])).await;
+        assert!(database.has(&[1; 6]), "the last copy of a row is gone; the store has a history: {has_history}");
+        database.lock().positions[0] = MirrorPosition::default();
+        wait_until(|| database.has(&[1; 5])).await;
+    }
     Ok(())
 }
 

@@ -240,7 +240,7 @@ async fn job_does_not_run_again_while_its_result_waits() -> Outcome {
     shop.entity::<Cart>("bulk").call(Act::Mail(4 * 65_536)).await?;
     let (record, mut runs) = tokio::sync::mpsc::unbounded_channel();
     let moment = Duration::from_millis(100);
-    let options = DeliveryOptions::default().claim_for(moment).retry_delays(moment, moment);
+    let options = DeliveryOptions::default().claim_for(moment).renew_up_to(Duration::ZERO).retry_delays(moment, moment);
     actix_rt::spawn(shop.work(options, move |job: Job<Square>| {
         std::future::ready(record.send(job.attempt).map(|()| SENDS_TWO_MAILS).map_err(|_| Retry))
     }));

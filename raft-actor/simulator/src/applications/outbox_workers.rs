@@ -101,7 +101,10 @@ where
     M: Serialize + Send + 'static,
 {
     fn start(&self, client: SimClient<S>, mut chance: SimRng) -> LocalBoxFuture<'static, Verdict> {
-        let options = DeliveryOptions::default().concurrency(*chance.pick(&[1, 1, 3])).claim_for(CLAIM);
+        let options = DeliveryOptions::default()
+            .concurrency(*chance.pick(&[1, 1, 3]))
+            .claim_for(CLAIM)
+            .renew_up_to(Duration::ZERO);
         let options = options.retry_delays(Duration::from_millis(20), Duration::from_millis(250));
         let is_actor = *lock(&self.seen).are_workers_actors.get_or_insert(*chance.pick(&[false, true]));
         // An actor that holds the client would keep the group running, so the worker only has a weak reference.

@@ -19,7 +19,7 @@ pub(super) const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100)
 /// Clones share the pause of [`RetryTime::all_after`](crate::collections::RetryTime::all_after), so create the options anew for each provider.
 ///
 /// # Slow workers
-/// - A worker's time limit for each message is the duration of the claim, or `renew_up_to` if that is longer, and at least 100 ms.
+/// - A worker's time limit for each message is `renew_up_to`, or the duration of the claim if that is longer, and at least 100 ms.
 /// - An attempt that exceeds the time limit is *overdue*: it counts as failed, and the message is retried. The overdue attempt
 ///   keeps running, so the same message may be processed twice at the same time. It does not count for the concurrency, and a
 ///   planned stop does not wait for it.
@@ -50,7 +50,7 @@ impl Default for DeliveryOptions {
             concurrency: 1,
             total: None,
             pause: Arc::default(),
-            renews_up_to: Duration::ZERO,
+            renews_up_to: Duration::from_secs(600),
             claim_for: Duration::from_secs(10),
             retry_delays: RetryDelays::default(),
         }
@@ -59,7 +59,7 @@ impl Default for DeliveryOptions {
 
 impl DeliveryOptions {
     /// Sets how many messages the worker may have at a time, from 1 to 1 024. Attempts that have outlasted their
-    /// [claims](Self::claim_for) do not count. Default: 1.
+    /// [time limit](Self::renew_up_to) do not count. Default: 1.
     pub fn concurrency(self, messages: usize) -> Self {
         Self { concurrency: messages.clamp(1, 1024), ..self }
     }
@@ -75,16 +75,19 @@ impl DeliveryOptions {
     }
 
     /// Renews the [claim](Self::claim_for) of a running attempt three times within its duration, until the attempt has taken this long. So
-    /// a long job runs once, and that of a dead worker still runs again soon. Default: no renewals.
+    /// a long job runs once, and that of a dead worker still runs again soon. Default: 10 minutes.
     ///
-    /// Each renewal writes a log entry.
+    /// After that, the attempt counts as failed, the worker gets the next message, and any worker gets this one after its delay. A later
+    /// success still finishes the message. Choose more than the slowest attempt takes. An attempt that hangs keeps its place in the
+    /// [concurrency](Self::concurrency) for this long, so give your requests timeouts.
+    ///
+    /// Each renewal writes a log entry. With `Duration::ZERO` there are none, and the claim is the time limit.
     pub fn renew_up_to(self, longest: Duration) -> Self {
         Self { renews_up_to: longest.min(WAIT_LIMITS.1), ..self }
     }
 
-    /// Sets for how much log time a message belongs to one worker. After that, the attempt counts as failed, the worker
-    /// gets the next message, and any worker gets this one after its delay. A later success still finishes the message.
-    /// Choose more than the slowest attempt takes. Default: 10 s.
+    /// Sets for how much log time a message belongs to one worker without a [renewal](Self::renew_up_to). If the worker has died or is
+    /// cut off, the attempt then counts as failed, and any worker gets the message after its delay. Default: 10 s.
     pub fn claim_for(self, claim_for: Duration) -> Self {
         Self { claim_for, ..self }
     }

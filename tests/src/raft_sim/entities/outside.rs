@@ -194,7 +194,11 @@ impl Customers {
         ticks: Arc<Notify>,
     ) -> impl Future {
         let customers = self.clone();
-        let options = DeliveryOptions::default().concurrency(2).claim_for(CLAIM).retry_delays(PAUSE, CLAIM);
+        let options = DeliveryOptions::default()
+            .concurrency(2)
+            .claim_for(CLAIM)
+            .renew_up_to(Duration::ZERO)
+            .retry_delays(PAUSE, CLAIM);
         let is_planned = self.world().is_planned;
         let options =
             if is_planned { options.claim_for(6 * CLAIM).renew_up_to(PATIENCE).host_concurrency(3) } else { options };
@@ -418,6 +422,12 @@ impl<B: Build> EntityWorkload<B> for Customers {
         let entities = caller.with_timeout(PATIENCE);
         let deadline = caller.now() + PATIENCE;
         let mut events = Vec::new();
+        // After a restore, the mirrors wait until their operator has deleted their positions.
+        if caller.restored_from().is_some() {
+            let mut world = self.world();
+            world.mirrors.values_mut().for_each(|mirror| mirror.position = LogIndex::ZERO);
+            world.late_mirrors.values_mut().for_each(|(position, _)| *position = MirrorPosition::default());
+        }
         for shard in entities.shards().await? {
             while caller.admin().with_timeout(PATIENCE).activity(shard.number()).await?.jobs > 0 {
                 require(caller.now() < deadline, "job_runs", format_args!("shard {} keeps a job", shard.number()))?;

@@ -51,7 +51,8 @@ impl Clients {
     /// Runs a worker for a moment.
     pub(super) async fn work<B: Build>(&self, caller: &SimCaller<B>, ticket: u64) {
         let clients = self.clone();
-        let options = DeliveryOptions::default().claim_for(SHIFT).retry_delays(SHIFT, SHIFT);
+        let options =
+            DeliveryOptions::default().claim_for(SHIFT).renew_up_to(Duration::ZERO).retry_delays(SHIFT, SHIFT);
         let worker = caller.entity::<B::Ticket>(key_of(ticket)).deliver_to(options, move |job: Delivery<usize>| {
             clients.history().jobs.insert((ticket, job.id, job.message));
             async { Ok::<(), Retry>(()) }

@@ -56,9 +56,11 @@ impl<T: EntityTypes> Entities<T> {
     /// `position` and `store` must not block, and need their own timeouts. After an error, the task resumes a second later. If scans keep
     /// failing, the pause doubles up to a minute.
     ///
-    /// The mirror scans its shard again whenever it may have missed a change: after a restore or a purge, when it finds the position of
-    /// another cluster, or when it is 32 MiB of events behind. To rebuild a copy, delete its stored positions and histories. Even an idle
-    /// mirror reads them every ten election timeouts.
+    /// The mirror scans its shard again whenever it may have missed a change: after a purge, or when it is 32 MiB of events behind. To
+    /// rebuild a copy, delete its stored positions and histories. Even an idle mirror reads them every ten election timeouts.
+    ///
+    /// If it finds a position of another cluster or from before a restore, it stores nothing until you have deleted that position. Its scan
+    /// would delete the rows that this cluster lacks, which may be their last copy.
     ///
     /// Instead of using `scan_id` and `ends_scan`, a store may delete all rows of the shard at `replaces_all`. That hides live rows
     /// until the scan ends.

@@ -8,6 +8,9 @@
 //!
 //! **A scan hides no live row.** It marks the rows that it has seen with its id, and its last part deletes the others. A row that was
 //! deleted during the scan may stay until its event follows. The rows of an interrupted scan have another id than those of the next.
+//!
+//! **The rows of another history stay**, because after a restore they may be the last copy of what the backup lacks. A mirror that finds
+//! such a position waits until an operator has deleted it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,6 +86,19 @@ impl Mirror {
     }
 }
 
+/// Returns whether a position above 0 is from another cluster, or from before a restore. `status` must be read after the position.
+fn is_foreign(stored: MirrorPosition, history: u64, status: MirrorStatus) -> bool {
+    if status.is_unused {
+        return true;
+    }
+    if stored.history != 0 {
+        return stored.history != history;
+    }
+    // The store names no history. But an own position follows the record of its scan, and lies within the indexes of this history.
+    let is_outside = |(first, last): (LogIndex, LogIndex)| !(first.get()..=last.get()).contains(&stored.position);
+    status.lacks_scan || status.own_positions.is_some_and(is_outside)
+}
+
 struct Task {
     mirror: Arc<Mirror>,
     reader: ShardReader,
@@ -93,20 +109,10 @@ struct Task {
 
 impl Task {
     async fn run(&self) -> Outcome {
-        let shard = self.shard;
-        let event = self.mirror.event;
         self.set_behind(true);
-        let mut stored = (self.mirror.position)(shard).await?;
-        if let Some((status, history)) = self.wait_until_used(&mut stored).await? {
-            if status.lacks_scan || stored.history != self.number_of(history) {
-                tracing::warn!(
-                    shard,
-                    event,
-                    "the position of a mirror is from another cluster or history, so a scan replaces its rows"
-                );
-            } else {
-                self.follow(&mut stored).await?;
-            }
+        let mut stored = (self.mirror.position)(self.shard).await?;
+        if self.wait_while_foreign(&mut stored).await? {
+            self.follow(&mut stored).await?;
         }
         loop {
             self.scan(&mut stored).await?;
@@ -114,30 +120,27 @@ impl Task {
         }
     }
 
-    /// An unused shard may be about to get its backup, so the copy of another cluster stays until then. Returns `None` as soon as the
-    /// store has no position.
-    async fn wait_until_used(&self, stored: &mut MirrorPosition) -> Outcome<Option<(MirrorStatus, HistoryId)>> {
+    /// Waits until the store has a position of this history, or none. Returns whether events can follow that position without a scan.
+    async fn wait_while_foreign(&self, stored: &mut MirrorPosition) -> Outcome<bool> {
         let shard = self.shard;
-        let event = self.mirror.event;
-        let is_used = |status: MirrorStatus| {
-            if status.is_unused && !self.progress.has_warned_of_unused.swap(true, Ordering::Relaxed) {
+        while stored.position > 0 {
+            let (status, history) = self.wait_for(&|_| true).await?;
+            let history = self.number_of(history);
+            if !is_foreign(*stored, history, status) {
+                return Ok(!status.lacks_scan && stored.history == history);
+            }
+            if !self.progress.has_warned_of_foreign_rows.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     shard,
-                    event,
-                    "a mirror keeps the rows of another cluster, because its shard is unused; restore a backup, or delete its position"
+                    event = self.mirror.event,
+                    "a mirror waits, because its rows are from another cluster or from before a restore. Save the rows that this \
+                     cluster lacks. Then delete the mirror's stored position of this shard, and a scan replaces its rows"
                 );
             }
-            !status.is_unused
-        };
-        let mut used = Box::pin(self.wait_for(&is_used));
-        while stored.position > 0 {
-            let idle = Box::pin(self.router.sleep(self.router.election_timeout() * CHECK_AFTER));
-            if let Either::Left((outcome, _)) = select(&mut used, idle).await {
-                return outcome.map(Some);
-            }
+            self.router.sleep(self.router.election_timeout() * CHECK_AFTER).await;
             *stored = (self.mirror.position)(shard).await?;
         }
-        Ok(None)
+        Ok(false)
     }
 
     fn set_behind(&self, is_behind: bool) {
@@ -184,9 +187,12 @@ impl Task {
         self.router.sleep(Duration::from_secs((2_u64.saturating_pow(failures) - 1).min(SCAN_PAUSE_SECONDS_MAX))).await;
         let (history, position) = present_position(self.reader.clone(), shard).await?;
         let records_scans = position > LogIndex::ZERO && !OldRule::UnrecordedScans.holds_at(status.revision);
-        // This comes first, so that no early copy is stored without the record of its scan.
+        // These come first, so that no copy is stored without the record of its scan.
         if records_scans && status.version < own_version {
             self.record_scan(Some(status.version)).await?;
+        }
+        if records_scans && status.lacks_scan {
+            self.record_scan(None).await?;
         }
         let scan_id = (xxhash_rust::xxh3::xxh3_64(self.router.new_session_name().as_bytes()) >> 11).max(1);
         let half = MirrorPosition::new(scan_id, 0);
@@ -212,9 +218,6 @@ impl Task {
             Vec::from_iter(entities),
         )
         .await?;
-        if records_scans && status.lacks_scan {
-            self.record_scan(None).await?;
-        }
         self.progress.unfinished_scans.store(0, Ordering::Relaxed);
         Ok(())
     }
