@@ -73,7 +73,6 @@ fn main() -> std::process::ExitCode {
         .routes(|app| app.route("/auctions/{item}/bids", web::post().to(bid)))
         .routes(|app| app.route("/auctions/{item}", web::get().to(best)))
         .multi_threaded_http()
-        .retry_headers(|_method, _path| false)
         .task(|node| node.raft().deliver_to(DeliveryOptions::default(), send_invoice))
         .main()
 }

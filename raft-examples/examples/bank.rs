@@ -108,7 +108,5 @@ fn main() -> ExitCode {
         .example(example_requests)
         .routes(routes)
         .multi_threaded_http()
-        // The routes recognize a retry by `Idempotency-Key`, so refuse `Raft-Client-Id` and `Raft-Sequence`.
-        .retry_headers(|_method, _path| false)
         .main()
 }

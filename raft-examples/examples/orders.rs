@@ -158,8 +158,6 @@ fn main() -> ExitCode {
     Server::entities_with_options::<Shop, Options>("orders", |_| EntityOptions::new(16))
         .routes(routes)
         .multi_threaded_http()
-        // The routes recognize a retry by `Idempotency-Key`, so refuse `Raft-Client-Id` and `Raft-Sequence`.
-        .retry_headers(|_method, _path| false)
         .task(|node| {
             let shop = node.entities().clone();
             let url = node.options().payments.clone();

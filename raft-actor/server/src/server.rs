@@ -4,7 +4,7 @@ use std::any::type_name_of_val;
 use std::ffi::OsString;
 use std::marker::PhantomData;
 use std::process::ExitCode;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use actix_web::web::{Data, ServiceConfig};
 use futures_util::{FutureExt, TryFutureExt};
@@ -127,7 +127,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             routes,
             is_http_multi_threaded: false,
             roles,
-            retry_headers: RetryHeaders::Unknown { warning: Once::new() },
+            retry_headers: RetryHeaders::default(),
             checks_origins: true,
             has_default_cors: true,
             passes_preflights: false,
@@ -201,10 +201,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// [`write_once`](raft_actor::RaftHandle::write_once). The function gets a method and a path, as that of [`roles`](Self::roles)
     /// does. All other routes answer a change that has these headers with 400, because they would apply a retry twice.
     ///
-    /// Without this call, the routes of `serve_http` refuse the headers. All [routes](Self::routes) of actix-web get them, and the
-    /// first such request logs a warning.
+    /// Without this call, all routes refuse the headers.
     pub fn retry_headers(mut self, are_honoured: impl Fn(&str, &str) -> bool + Send + Sync + 'static) -> Self {
-        self.retry_headers = RetryHeaders::Declared(Box::new(are_honoured));
+        self.retry_headers = RetryHeaders(Box::new(are_honoured));
         self
     }
 

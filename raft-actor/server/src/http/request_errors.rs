@@ -33,7 +33,8 @@ pub(crate) enum InvalidRequest {
     BadPrecondition { header: String },
     #[error(
         "this route does not support the header {header}, and would apply a retry twice, so nothing was done. Send the request \
-         without Raft-Client-Id and Raft-Sequence, and check its effect before you retry it"
+         without Raft-Client-Id and Raft-Sequence, and check its effect before you retry it. If the route does support them, the \
+         program has to name it in Server::retry_headers"
     )]
     UnsafeRetry { header: String },
     #[error("too many large answers of this node wait for their readers; ask another node, or try later")]

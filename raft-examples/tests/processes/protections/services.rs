@@ -80,7 +80,7 @@ fn run_service(args: Vec<std::ffi::OsString>) {
         });
     let server = match std::env::var(KIND_VARIABLE).as_deref() {
         Ok("listener") => server.serve(|port, node| axum::serve(port, router(node))),
-        _ => server.serve_http(router).retry_headers(|_, path| path == "/once"),
+        _ => server.serve_http(router).retry_headers(|_, path| ["/once", "/pay"].contains(&path)),
     };
     let (config, ()) = server.read_config(args, Vec::new()).expect("valid");
     let log = raft_actor_server::output::log_to_stderr("warn");
@@ -114,7 +114,7 @@ fn retry_headers_are_honoured_or_refused() {
             assert_eq!(send(client, "POST", path, "5", headers), "400 bad_precondition", "{path}");
         }
     }
-    assert_eq!([0, 1].map(|_| send(&http, "POST", "/once", "5", &ONCE)), ["200 5", "200 5"]);
+    assert_eq!(["/once", "/once", "/pay"].map(|path| send(&http, "POST", path, "5", &ONCE)), ["200 5"; 3]);
     assert_eq!(send(&http, "GET", "/documents/plan", "", &ONCE), "200 plan", "a read is safe to retry");
 }
 
@@ -133,16 +133,16 @@ fn bank_refuses_retry_headers() {
 }
 
 #[test]
-fn released_program_keeps_its_headers_and_is_told_of_its_open_port() {
+fn program_that_names_no_route_refuses_retry_headers_and_is_told_of_its_open_port() {
     let site = Site::new();
     site.succeed("$CTL token write shop --tokens tokens > shop");
     let service = start(&site, "listener", "--tokens tokens");
     let bearer = format!("Bearer {}", site.succeed("cat shop").trim());
     let headers = [ONCE[0], ONCE[1], ("Authorization", &bearer)];
-    assert_eq!([0, 1].map(|_| send(&site.client(), "POST", "/pay", "5", &headers)), ["200 5", "200 5"]);
-    assert_eq!(send(&site.client(), "POST", "/add", "5", &headers), "200 10", "a route may detect retries by itself");
-    assert_eq!(send(&site.cluster.ports.app_client(0), "POST", "/add", "1", &[]), "200 11");
-    eventually("one warning", || (service.printed().matches("Server::retry_headers").count() == 1).then_some(()));
+    for path in ["/add", "/once"] {
+        assert_eq!(send(&site.client(), "POST", path, "5", &headers), "400 bad_precondition", "{path}");
+    }
+    assert_eq!(send(&site.cluster.ports.app_client(0), "POST", "/add", "1", &[]), "200 1");
     let warning = format!("does not protect {} (--app)", site.cluster.ports.app(0));
     eventually(&warning, || service.printed().contains(&warning).then_some(()));
 }
