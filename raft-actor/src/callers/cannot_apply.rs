@@ -52,7 +52,6 @@ impl Fault {
         Self { index, reason: reason.into(), cause, remedy: None }
     }
 
-    /// Callers see the reason, so it lacks the text of the panic.
     pub(crate) fn of_panic(index: LogIndex) -> Self {
         let reason = format!(
             "a handler has panicked at entry {index}, so this node serves nothing, and only votes and stores the log. Its standard error \

@@ -16,6 +16,9 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 /// - After [`BadResponse`](Self::BadResponse), [`UnreadableResponse`](Self::UnreadableResponse) and
 ///   [`ResultErased`](Self::ResultErased), it returns true because the command was certainly applied. Do not retry.
 ///
+/// You can pass the text of this error, and of a [`ReadError`], on to your clients. It has no words of a panic or a decoder, which
+/// may quote stored data. The node's log has those, as do the error's fields and its `Debug` form.
+///
 /// ```
 /// use raft_actor::{RaftHandle, StateMachine, WriteError};
 ///
@@ -42,7 +45,7 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 pub enum WriteError {
     /// No leader could be found or reached before the deadline. Nothing was applied. Check that a majority of the voters is
     /// running, and that the cluster was bootstrapped.
-    #[error("{}", not_served(stalled_switch.as_deref(), no_leader(leader, *is_member, "try again")))]
+    #[error("{}", not_served(stalled_switch.is_some(), no_leader(leader, *is_member, "try again")))]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.
@@ -82,7 +85,7 @@ pub enum WriteError {
     #[non_exhaustive]
     ShuttingDown {},
     /// The node has stopped. Use another node.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.
@@ -121,7 +124,7 @@ pub enum WriteError {
     },
     /// This node [cannot apply the log](crate::Status::cannot_apply), so it does not know the response. Other members may have
     /// applied the command. Use another node.
-    #[error("{}{reason}", if *maybe_applied { "" } else { "no member that can apply the log leads, and " })]
+    #[error("{}{}", if *maybe_applied { "" } else { "no member that can apply the log leads, and " }, cannot_apply(index))]
     #[non_exhaustive]
     CannotApply {
         /// The index of the entry at which this node has stopped serving.
@@ -211,7 +214,7 @@ pub enum WriteError {
     Panicked {},
     /// The command was applied, but this node cannot decode its response, or the leader cannot send it. Do not retry. Usually another
     /// build has [changed the response](crate::manual::guide::compatibility#changing-commands-and-responses).
-    #[error("the command was applied, so do not repeat it. But this node cannot read its response: {reason}")]
+    #[error("the command was applied, so do not repeat it. But this node cannot read its response; its log says why")]
     #[non_exhaustive]
     UnreadableResponse {
         /// What is wrong with the response, and what to do.
@@ -342,7 +345,7 @@ impl WriteError {
 pub enum ReadError {
     /// No leader could be found or reached before the deadline. [`read_local`](crate::RaftHandle::read_local) needs no
     /// leader, but its answer may be stale.
-    #[error("{}", not_served(stalled_switch.as_deref(), no_leader(leader, *is_member, "try again, or ask for a stale answer")))]
+    #[error("{}", not_served(stalled_switch.is_some(), no_leader(leader, *is_member, "try again, or ask for a stale answer")))]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.
@@ -367,7 +370,7 @@ pub enum ReadError {
     #[non_exhaustive]
     ShuttingDown {},
     /// The node has stopped. Read at another node.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.
@@ -388,7 +391,7 @@ pub enum ReadError {
     #[non_exhaustive]
     Standby {},
     /// This node [cannot apply the log](crate::Status::cannot_apply), so its state is out of date or wrong. Read at another node.
-    #[error("{reason}")]
+    #[error("{}", cannot_apply(index))]
     #[non_exhaustive]
     CannotApply {
         /// The index of the entry at which this node has stopped serving.
@@ -412,7 +415,7 @@ pub enum ReadError {
     },
     /// The query was answered, but this node cannot decode the answer, or the leader cannot send it. A retry at this node fails too.
     /// Usually this node is a [standby](crate::handle::BuildStatus::is_standby), whose queries the leader answers.
-    #[error("the query was answered, but this node cannot read the answer: {reason}")]
+    #[error("the query was answered, but this node cannot read the answer; its log says why")]
     #[non_exhaustive]
     UnreadableAnswer {
         /// What is wrong with the answer, and what to do.
@@ -464,11 +467,18 @@ fn disk_full(free_bytes: Option<u64>) -> String {
     )
 }
 
-fn not_served(stalled_switch: Option<&str>, otherwise: String) -> String {
-    match stalled_switch {
-        Some(reason) => format!("the group serves no request at the moment: {reason}"),
-        None => otherwise,
+fn not_served(has_stalled_switch: bool, otherwise: String) -> String {
+    if !has_stalled_switch {
+        return otherwise;
     }
+    "the group serves no request at the moment, because it waits for a build; raftctl status says why, and what to do"
+        .to_owned()
+}
+
+fn cannot_apply(index: &LogIndex) -> String {
+    format!(
+        "this node serves nothing from entry {index} on; its log and raftctl status say why, and what to do. Use another node"
+    )
 }
 
 /// Returns the message for a missing leader, with advice.

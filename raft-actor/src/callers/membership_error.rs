@@ -89,7 +89,7 @@ pub enum MembershipError {
     #[non_exhaustive]
     Unknown {},
     /// The node that received the request has stopped. Use another node, and look at the status.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.

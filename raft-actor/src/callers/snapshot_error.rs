@@ -19,7 +19,7 @@ pub enum TakeSnapshotError {
     #[non_exhaustive]
     TimedOut {},
     /// The node has stopped. Use another node.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.

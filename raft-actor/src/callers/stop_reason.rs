@@ -70,6 +70,21 @@ pub enum StopReason {
 }
 
 impl StopReason {
+    /// Returns the text for callers and health checks. It has no words of a panic, a decoder or a database, which may quote stored data.
+    pub(crate) fn for_callers(&self) -> String {
+        let what = match self {
+            Self::ShutDown | Self::Dropped | Self::SecondFounding { .. } | Self::Lost { .. } => {
+                return self.to_string();
+            }
+            Self::ApplyPanicked { .. } => "its state machine panicked",
+            Self::Log(_) => "its log storage failed",
+            Self::Snapshot(_) => "it cannot install a snapshot",
+            Self::Machine(_) => "its state machine failed",
+            Self::Broken { .. } => "it found its own state broken",
+        };
+        format!("{what}. The log of the process says why, and what to do. Use another node")
+    }
+
     /// Returns what the text advises, if a program may have an option for that.
     #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {

@@ -65,7 +65,7 @@ pub enum TransferError {
         is_member: bool,
     },
     /// The node that received the request has stopped. Use another node, and look at the status.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.

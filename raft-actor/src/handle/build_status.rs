@@ -29,7 +29,7 @@ pub struct BuildStatus {
     pub unprotected: Option<String>,
     /// At the leader of three or more voters: the only voter that serves, while another one is a standby.
     pub single_serving_voter: Option<NodeId>,
-    /// Why a rollout must not go on after this standby, or why a new cluster takes no command. It is the `detail` in the answer of `/health/ready`.
+    /// Why a rollout must not go on after this standby, or why a new cluster takes no command. `/health/ready` fails meanwhile.
     pub not_ready: Option<String>,
     /// About how long this node takes to store its state. It has to do that when it stops.
     #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]

@@ -40,7 +40,7 @@ pub enum CanStopError {
     #[non_exhaustive]
     NoAnswer {},
     /// The node that received the question has stopped. Nothing was checked. Ask again, perhaps at another node.
-    #[error("this node stopped: {reason}")]
+    #[error("this node stopped: {}", reason.for_callers())]
     #[non_exhaustive]
     NodeStopped {
         /// The reason why it stopped.

@@ -24,12 +24,13 @@ pub(crate) struct NeedsWriteOnce;
 /// a [`web::Data`].
 ///
 /// ```
-/// use actix_web::{HttpResponse, Responder, web};
+/// use actix_web::{HttpRequest, HttpResponse, Responder, web};
 /// use raft_actor::{RaftHandle, WriteError};
 /// # use raft_actor::internal::test_counter::Counter;
 ///
-/// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> Result<impl Responder, WriteError> {
-///     let value = raft.write(*amount).await?;
+/// async fn add(raft: RaftHandle<Counter>, http: HttpRequest, amount: web::Path<u64>) -> Result<impl Responder, WriteError> {
+///     // A client may repeat its request, so it sends a key under which the amount is added once.
+///     let value = raft.once(http.headers().get("Idempotency-Key")).apply_once(*amount).await?;
 ///     Ok(HttpResponse::Ok().json(value))
 /// }
 ///
@@ -183,7 +184,7 @@ impl ResponseError for TransferError {
 }
 
 /// Responds with status 503 and the same fields as for a [`WriteError`]. The status is 500 if the snapshot could not be
-/// written.
+/// written. The response leaves out why, because that may quote the state.
 impl ResponseError for TakeSnapshotError {
     fn status_code(&self) -> StatusCode {
         self.error_response().status()
@@ -195,8 +196,12 @@ impl ResponseError for TakeSnapshotError {
             Self::TimedOut {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout),
             Self::NodeStopped { .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NodeStopped),
         };
+        let detail = match self {
+            Self::Failed(_) => "the snapshot could not be taken; the log of this node says why".to_owned(),
+            Self::TimedOut {} | Self::NodeStopped { .. } => self.to_string(),
+        };
         // `maybe_applied` is always false, because a snapshot changes nothing that other callers could see.
-        ErrorBody { error, maybe_applied: false, leader_id: None, detail: self.to_string() }.answer(status)
+        ErrorBody { error, maybe_applied: false, leader_id: None, detail }.answer(status)
     }
 }
 

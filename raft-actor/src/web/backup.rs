@@ -56,7 +56,8 @@ pub(super) async fn backup(http: HttpRequest, target: Target) -> actix_web::Resu
         backup.map(|backup| (Some(backup.info().size_bytes), backup.into()))
     };
     let late = |_elapsed| TakeBackupError::Snapshot(TakeSnapshotError::TimedOut {});
-    let (size_bytes, backup) = timeout(patience + LATE_MARGIN, backup).await.map_err(late)??;
+    let (size_bytes, backup) =
+        timeout(patience + LATE_MARGIN, backup).await.map_err(late)?.map_err(super::snapshot::with_reason)?;
     let mut response = HttpResponse::Ok();
     // If the body ends early, the client would otherwise wait for the rest.
     response.insert_header(ContentType::octet_stream()).force_close();

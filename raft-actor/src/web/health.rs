@@ -1,4 +1,6 @@
 //! `GET /health/live` and `GET /health/ready`, for load balancers and supervisors.
+//!
+//! They need no credential, so their answers have no words of a panic or a decoder, which may quote stored data.
 
 use std::time::Duration;
 
@@ -31,7 +33,9 @@ pub(super) async fn live(target: Target) -> HttpResponse {
     };
     match stopped {
         None => HttpResponse::Ok().json(json!({ "node_id": node_id })),
-        Some(reason) => unhealthy_response(ErrorCode::NodeStopped, &format!("this node stopped: {reason}")),
+        Some(reason) => {
+            unhealthy_response(ErrorCode::NodeStopped, &format!("this node stopped: {}", reason.for_callers()))
+        }
     }
 }
 
@@ -118,13 +122,14 @@ async fn group_ready(node: &RaftAdmin, timeout: Duration) -> actix_web::Result<H
 fn standby_fault(node: &RaftAdmin) -> Option<HttpResponse> {
     let status = node.status();
     let builds = status.builds.as_ref()?;
-    // A cluster that has not begun has this code for its other reasons too.
-    let error = if builds.is_standby { ErrorCode::Standby } else { ErrorCode::NoLeader };
-    let mut response = unhealthy_response(error, builds.not_ready.as_ref()?);
-    if let Some(remedy) = builds.remedy() {
-        response.extensions_mut().insert(remedy);
+    let reason = builds.not_ready.as_ref()?;
+    if !builds.is_standby {
+        // A cluster that has not begun has this code for its other reasons too.
+        return Some(unhealthy_response(ErrorCode::NoLeader, reason));
     }
-    Some(response)
+    // The reason of a standby may quote the decoder of the state, or a panic in a trial.
+    let detail = "this node is a standby, and the rollout must not go on yet; its log and raftctl status say why";
+    Some(unhealthy_response(ErrorCode::Standby, detail))
 }
 
 /// Returns why a node is not a full member of its cluster at the moment, although it may answer reads.

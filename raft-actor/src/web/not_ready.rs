@@ -22,7 +22,7 @@ use crate::handle::advice_on_founders;
 /// # use raft_actor::internal::test_counter::Counter;
 ///
 /// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> actix_web::Result<HttpResponse> {
-///     let value = raft.write(*amount).await.map_err(explained(&raft.admin()))?;
+///     let value = raft.apply_once(*amount).await.map_err(explained(&raft.admin()))?;
 ///     Ok(HttpResponse::Ok().json(value))
 /// }
 /// # fn main() {}
@@ -102,10 +102,12 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         return builds.not_ready.clone();
     }
     // A standby is unready for the leader's reason exactly if no voter serves.
-    if let Some(builds) = status.builds.as_ref().filter(|builds| builds.not_ready == builds.waits_for)
-        && let Some(reason) = &builds.waits_for
+    // That reason may quote a decoder or a panic, so it stays in the status.
+    if let Some(builds) = &status.builds
+        && builds.waits_for.is_some()
+        && builds.not_ready == builds.waits_for
     {
-        return Some(format!("no leader has answered, and the rollout waits: {reason}"));
+        return Some("no leader has answered, and the rollout waits; raftctl status says why".to_owned());
     }
     if status.leader_id.is_none()
         && let Some(reason) = wrong_cluster(node)

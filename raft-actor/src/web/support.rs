@@ -11,6 +11,7 @@ pub use super::health::membership_fault;
 pub use super::membership::MembershipChange;
 pub use super::request_checks::retry_header;
 pub use super::route_table::{AdminRoute, Answer, Methods, add_route};
+pub use super::snapshot::with_reason;
 use super::status::{Freshness, FreshnessQuery};
 pub use super::targets::Target;
 use crate::RaftAdmin;

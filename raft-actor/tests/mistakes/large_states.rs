@@ -95,7 +95,7 @@ fn large_first_state_whose_clones_share_data_is_refused() {
         hall.add_seats(1_000);
         let raft = host.supervised().start(hall).await.unwrap().with_timeout(PATIENCE);
         let error = raft.write((0, 1)).await.expect_err("it would add twice");
-        assert!(error.to_string().contains("shares data"), "{error}");
+        assert!(format!("{error:?}").contains("shares data"), "{error}");
     });
 }
 

@@ -234,7 +234,7 @@ impl StateMachine for Shared {
 async fn state_whose_clones_share_data_is_refused() {
     let raft = alone().supervised().start(Shared::default()).await.expect("starts");
     let error = raft.with_timeout(PATIENCE).write(1).await.expect_err("it would add twice");
-    assert!(!error.maybe_applied() && error.to_string().contains("shares data"), "{error}");
+    assert!(!error.maybe_applied() && format!("{error:?}").contains("shares data"), "{error}");
 }
 
 /// Counts commands. The first attempt of `true` blocks its thread until the test lets go of [`GATE`].

@@ -153,7 +153,7 @@ async fn snapshot(http: HttpRequest) -> Result<HttpResponse> {
     let mut indexes = Vec::new();
     let members = chosen_member(&http)?.map_or_else(|| admin_of(&http).host().admins(), |member| vec![member]);
     for member in members.iter().filter(|member| members.len() == 1 || !member.status().voters.is_empty()) {
-        indexes.push(member.with_timeout(timeout).snapshot().await?);
+        indexes.push(member.with_timeout(timeout).snapshot().await.map_err(web::with_reason)?);
     }
     if indexes.is_empty() {
         return Err(timed_out("this host has no state yet, because it waits to be added".to_owned()));

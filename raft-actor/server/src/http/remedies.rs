@@ -3,9 +3,9 @@
 use actix_web::body::{BoxBody, MessageBody};
 use actix_web::dev::ServiceResponse;
 use futures_util::FutureExt;
-use raft_actor::RaftAdmin;
 use raft_actor::handle::FaultCause;
 use raft_actor::internal::{ErrorCode, Remedy};
+use raft_actor::{RaftAdmin, StopReason};
 use serde_json::Value;
 
 use super::chaos::NodeSlots;
@@ -51,19 +51,12 @@ fn remedy_for(code: ErrorCode, node: &RaftAdmin) -> Option<Remedy> {
         ErrorCode::WrongCluster | ErrorCode::NoLeader if node.is_in_wrong_cluster() => {
             node.conflicts().first()?.remedy()
         }
-        ErrorCode::CannotApply | ErrorCode::MemberFailed | ErrorCode::NodeStopped => {
-            match node.stopped().now_or_never() {
-                Some(reason) => reason.remedy(),
-                None => node.status().cannot_apply.as_ref()?.remedy(),
-            }
-        }
+        // The answer has the advice of no other stop or halt, and an option without its advice would be unsafe to follow.
+        ErrorCode::NodeStopped => match node.stopped().now_or_never()? {
+            reason @ StopReason::SecondFounding { .. } => reason.remedy(),
+            _ => None,
+        },
         ErrorCode::UpgradePending => Some(Remedy::LiftVersionLimit),
-        ErrorCode::NoLeader => {
-            let status = node.status();
-            let builds = status.builds.as_ref()?;
-            // Without a leader, the error does not repeat why the standby is not ready.
-            if builds.waits_for == builds.not_ready { builds.remedy() } else { None }
-        }
         _ => None,
     }
 }

@@ -1,15 +1,21 @@
 //! Tests of the handle in actix-web.
 
+use std::sync::Arc;
+
 use actix_web::ResponseError;
 use actix_web::body::MessageBody;
 use actix_web::http::StatusCode;
 use actix_web::test::TestRequest;
 use actix_web::{FromRequest, web};
+use raft_actor_core::LogIndex;
 use serde_json::{Value, json};
 
 use super::support::*;
 use crate::callers::Failure;
-use crate::handle::{RaftHandle, ReadError, StopReason, WriteError};
+use crate::handle::{
+    CanStopError, MembershipError, RaftHandle, ReadError, StopReason, TakeSnapshotError, TransferError, WriteError,
+};
+use crate::state_machine::{MachineError, SnapshotError};
 
 fn status_and_body(error: &impl ResponseError) -> (StatusCode, Value) {
     let response = error.error_response();
@@ -49,6 +55,41 @@ fn unavailable_is_503_with_maybe_applied() {
             "reads change nothing"
         );
     }
+}
+
+#[test]
+fn answers_quote_neither_a_panic_nor_a_decoder() {
+    let assert_hidden = |error: &dyn ResponseError| {
+        let body = error.error_response().into_body().try_into_bytes().expect("a whole body");
+        assert!(!format!("{error} {body:?}").contains("stored-4111"), "{error} {body:?}");
+    };
+    let text = || Arc::<str>::from("stored-4111");
+    let source = || std::io::Error::other("stored-4111");
+    let index = LogIndex::new(7);
+    let of_snapshot = Arc::new(SnapshotError::Machine { action: "load", source: source() });
+    let mut failures = vec![
+        Failure::CannotApply { index, reason: text(), maybe_applied: true },
+        Failure::NoServingVoter { leader: None, reason: text() },
+        Failure::Unreadable { reason: text() },
+    ];
+    for reason in [
+        StopReason::ApplyPanicked { index, message: text() },
+        StopReason::Snapshot(Arc::clone(&of_snapshot)),
+        StopReason::Machine(Arc::new(MachineError::Apply { index, source: source() })),
+        StopReason::Broken { violation: text() },
+    ] {
+        assert_hidden(&TakeSnapshotError::NodeStopped { reason: reason.clone() });
+        assert_hidden(&CanStopError::NodeStopped { reason: reason.clone() });
+        failures.push(Failure::NodeStopped { reason, maybe_applied: true });
+    }
+    for failure in failures {
+        assert_hidden(&WriteError::from(failure.clone()));
+        assert_hidden(&ReadError::from(failure.clone()));
+        assert_hidden(&MembershipError::from(failure.clone()));
+        assert_hidden(&TransferError::from(failure));
+    }
+    let answer = TakeSnapshotError::Failed(of_snapshot).error_response();
+    assert!(!format!("{:?}", answer.into_body().try_into_bytes().expect("a whole body")).contains("stored-4111"));
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl StateMachine for Sum {
             go_on.wait();
             go_on.wait();
         }
-        self.sum += add;
+        self.sum = self.sum.checked_add(add).unwrap_or_else(|| panic!("the stored sum is {}", self.sum));
         self.sum
     }
 
@@ -67,6 +67,17 @@ async fn node_is_live_and_ready_until_shutdown() {
     let [live, ready] = health(&raft, 60_000).await;
     assert_eq!((live.0, ready.0), (503, 503));
     assert_eq!((&live.1["error"], &ready.1["error"]), (&"node_stopped".into(), &"node_stopped".into()));
+}
+
+#[actix_rt::test]
+async fn health_checks_and_callers_get_no_text_of_a_panic() {
+    let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
+    raft.write(4111).await.expect("it leads");
+    let error = raft.write(u64::MAX).await.expect_err("it panics").to_string();
+    assert!(raft.stopped().await.to_string().contains("the stored sum is 4111"));
+    let [live, ready] = health(&raft, 60_000).await;
+    let text = "this node stopped: its state machine panicked. The log of the process says why, and what to do. Use another node";
+    assert_eq!([error.as_str(), live.1["detail"].as_str().unwrap(), ready.1["detail"].as_str().unwrap()], [text; 3]);
 }
 
 #[actix_rt::test]

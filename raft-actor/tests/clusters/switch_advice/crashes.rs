@@ -103,9 +103,9 @@ async fn callers_learn_of_the_missing_build_and_a_panic_in_its_replay_asks_for_a
         let is_explained = async || {
             let write = impatient.call(panicking::till::Pay { cents: 1 }).await.expect_err("no voter serves");
             let read = impatient.ask(panicking::till::Sum).await.expect_err("no voter serves");
-            let has_kinds = matches!((&write, &read), (WriteError::NoLeader { .. }, ReadError::NoLeader { .. }));
-            let names_cause = write.to_string().contains(BEFORE_VALUE) && read.to_string().contains(BEFORE_VALUE);
-            (has_kinds && names_cause).then_some(())
+            let WriteError::NoLeader { stalled_switch: Some(of_write), .. } = write else { return None };
+            let ReadError::NoLeader { stalled_switch: Some(of_read), .. } = read else { return None };
+            (of_write.contains(BEFORE_VALUE) && of_read.contains(BEFORE_VALUE)).then_some(())
         };
         raft_test_support::wait::eventually_async("the errors name the cause", is_explained).await;
     }

@@ -57,7 +57,9 @@ fn set_fault(site: &mut Site, at: usize, fault: &str) {
 #[track_caller]
 fn await_refusal(site: &Site, at: usize, part: &str) {
     let claim = format!("node {} says {part:?}", at + 1);
-    site.expect(&claim, || site.readiness(at).filter(|answer| answer.status == 503 && answer.text.contains(part)));
+    site.expect(&claim, || site.builds(at)["not_ready"].as_str()?.contains(part).then_some(()));
+    let answer = site.expect("the node is not ready", || site.readiness(at).filter(|answer| answer.status == 503));
+    assert!(!answer.text.contains(part), "a health check quotes no reason: {}", answer.text);
 }
 
 #[test]

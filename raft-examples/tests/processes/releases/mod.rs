@@ -62,7 +62,7 @@ fn stall_at_moved_field(in_charge: Release, site: &mut Site, load: &Load) {
     let before = site.builds(1)["in_charge"].take();
     site.restart(0, Release::MovedField, Signal::Terminate, &[]);
     let names_field = |text: &str| text.contains("would drop") && text.contains("balance");
-    site.expect("the node names the field", || site.readiness(0).filter(|answer| names_field(&answer.text)));
+    site.expect("the node names the field", || names_field(site.builds(0)["not_ready"].as_str()?).then_some(()));
     load.await_progress(site);
     assert_eq!(site.readiness(0).map(|answer| answer.status), Some(503));
     assert_eq!(site.builds(1)["in_charge"], before);

@@ -66,7 +66,11 @@ fn check_membership(status: &Status) -> Result<(), NotReady> {
         let is_too_old = entry.cause == FaultCause::Undecodable;
         not_ready(
             ErrorCode::MemberFailed,
-            if is_too_old { "its build is too old for this cluster" } else { &entry.reason },
+            if is_too_old {
+                "its build is too old for this cluster"
+            } else {
+                "it cannot apply the log of the directory; its log says why"
+            },
         )
     } else {
         Ok(())
@@ -123,7 +127,8 @@ pub(super) fn judge_host(
     } else if report.is_disk_full && !all_hosts(|other| other.is_disk_low) {
         not_ready(ErrorCode::DiskFull, "its disk is full, so it takes no entries and falls behind. Free some space")
     } else if own.has_own_fault && !others.clone().all(|host| !host.answers || host.has_own_fault) {
-        not_ready(ErrorCode::MemberFailed, detail)
+        // The detail of this problem may quote a panic, and a health check needs no credential.
+        not_ready(ErrorCode::MemberFailed, "one of its members has failed; its log and raftctl groups say why")
     } else if serving == 0
         && let Some(halt) = report.members.values().find_map(MemberReport::halt)
     {

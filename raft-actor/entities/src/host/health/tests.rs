@@ -188,6 +188,14 @@ fn failure_that_all_hosts_have_makes_none_unready() {
 }
 
 #[test]
+fn unready_host_does_not_quote_the_panic_of_its_member() {
+    let mut findings = cluster("...", &[&[2, 1, 3]]);
+    findings.member(1, 0).failure = Some("stored-4111".to_owned());
+    let fault = super::readiness::judge_host(&findings, &findings.view(), |_| false).expect_err("it has failed alone");
+    assert!(fault.error == "member_failed" && !fault.detail.contains("stored-4111"), "{fault}");
+}
+
+#[test]
 fn host_that_reaches_no_other_is_unready_unless_their_processes_have_ended() {
     let mut findings = cluster("...", &[&[2, 1, 3]]);
     (2..=3).for_each(|host| findings.silence(host));

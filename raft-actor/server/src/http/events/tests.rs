@@ -125,5 +125,8 @@ async fn dropped_body_ends_its_read() -> Result<(), crate::BoxError> {
 fn event_that_json_cannot_hold_is_named_and_passed() {
     let mut lines = Vec::new();
     write_event(EventId::after(LogIndex::new(7)), serde_json::to_string(&BTreeMap::from([((1, 2), 3)])), &mut lines);
-    assert_eq!(lines, b"id: 7\nevent: unencodable\ndata: \"key must be a string\"\n\n");
+    assert_eq!(
+        lines,
+        b"id: 7\nevent: unencodable\ndata: \"this event cannot be sent as JSON; the node's log says why\"\n\n"
+    );
 }
