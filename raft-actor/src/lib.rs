@@ -182,6 +182,7 @@ pub mod host;
 pub mod internal;
 mod latency;
 mod local_cluster;
+mod local_secret;
 pub mod log_storage;
 mod machine_errors;
 pub mod manual;

@@ -4,7 +4,7 @@
 
 #[cfg(feature = "actix-web")]
 #[doc(no_inline)]
-pub use crate::web::{admin_routes, host_routes};
+pub use crate::web::{AdminAccess, admin_routes, host_routes};
 #[doc(no_inline)]
 pub use crate::{
     ApplyContext, HostBuilder, LocalCluster, RaftAdmin, RaftClient, RaftHandle, RaftHost, ReadError, StateMachine,

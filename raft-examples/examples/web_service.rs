@@ -60,7 +60,7 @@ async fn show_seat(raft: RaftHandle<Seats>, seat: web::Path<u32>) -> Result<Stri
 }
 
 fn routes(app: &mut web::ServiceConfig) {
-    // The routes for raftctl and Prometheus check no token, so keep them private.
+    // The routes for raftctl and Prometheus serve only this user on this machine. An `AdminAccess` admits others.
     app.configure(admin_routes::<Seats>);
     app.route("/seats/{seat}", web::get().to(show_seat));
     app.route("/seats/{seat}/{guest}", web::post().to(reserve_seat));

@@ -8,7 +8,7 @@
 //!
 //! | feature | adds |
 //! |---|---|
-//! | `tls` | the module `tls`: encrypted connections, with a certificate on both sides |
+//! | `tls` | the module `tls`: encrypted connections, with a certificate on both sides. An address beyond loopback needs it |
 //!
 //! # A node on each of three machines
 //! `Server` of the crate `raft-actor-server` sets up the transport for you. With the low-level API, each machine calls a function such as
@@ -18,7 +18,7 @@
 //! use std::{error::Error, time::Duration};
 //!
 //! use raft_actor::prelude::*;
-//! use raft_transport::Tcp;
+//! use raft_transport::{Tcp, tls::Tls};
 //!
 //! const PEERS: [(u64, &str); 3] = [(1, "10.0.0.1:7101"), (2, "10.0.0.2:7101"), (3, "10.0.0.3:7101")];
 //!
@@ -27,7 +27,7 @@
 //!         .node(id)
 //!         .cluster("counter")
 //!         .data_dir("/var/lib/counter")
-//!         .transport(Tcp::bind("0.0.0.0:7101")?)
+//!         .transport(Tcp::bind("0.0.0.0:7101")?.tls(Tls::from_secret("counter.secret")?)) // raftctl secret prints one
 //!         .peers(PEERS)
 //!         .supervised() // also turns on snapshots
 //!         .join(); // with an empty directory, wait to be added
@@ -52,7 +52,7 @@
 //! are cheap. A request waits up to five seconds for a leader, and `with_timeout` changes that time.
 //!
 //! In a test, call `in_memory()` instead of `data_dir`, bind port 0, and get the chosen port from `Tcp::local_addr`.
-//! [`HostBuilder`](raft_actor::HostBuilder) lists what else your program has to add, such as TLS and a log.
+//! [`HostBuilder`](raft_actor::HostBuilder) lists what else your program has to add, such as a log.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -61,6 +61,7 @@ pub mod client;
 pub mod descriptors;
 mod dial;
 mod resolver;
+mod role;
 mod shared_writer;
 mod stream;
 pub mod tcp;
@@ -76,5 +77,6 @@ use raft_test_support::fuzz;
 #[doc(inline)]
 pub use client::{ClientOptions, RemoteClient};
 pub use raft_actor::transport::{LocalNetwork, LocalTransport};
+pub use role::{Role, UnknownRole};
 #[doc(inline)]
 pub use tcp::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};

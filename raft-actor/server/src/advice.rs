@@ -12,7 +12,7 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::CheckDirectory) => ". The options are --data-dir, --id and --cluster",
         Some(Remedy::CorrectId) => ". Set the number of a node with --id",
         Some(Remedy::CorrectClusterName) => ". Set the name with --cluster",
-        Some(Remedy::UseCertificate) => ". Set a certificate with --tls-ca, --tls-cert and --tls-key",
+        Some(Remedy::UseCertificate) => ". Set --secret, or a certificate with --tls-ca, --tls-cert and --tls-key",
         Some(Remedy::AcceptReplay) => ". The option that accepts other results is --accept-replay",
         Some(Remedy::AcceptLoss) => ". The option that gives these values up is --accept-replay",
         Some(Remedy::FailHandler) => ". The option is --fail-handler",

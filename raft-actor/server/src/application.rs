@@ -28,6 +28,8 @@ pub(crate) struct Application {
     /// The plain names of the node's options that have the prefix `raft-`, because the application uses those names.
     pub(crate) renamed_options: Vec<String>,
     pub(crate) roles: Option<Arc<Roles>>,
+    /// Whether the application's routes need a credential beyond loopback, like those for operators.
+    pub(crate) has_private_routes: bool,
     pub(crate) retry_headers: RetryHeaders,
     /// Whether the node checks `Origin` and `Host` on the application's routes. It always does on those for operators.
     pub(crate) checks_origins: bool,

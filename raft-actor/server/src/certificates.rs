@@ -16,18 +16,22 @@ pub(super) struct Certificates {
     of_node: Option<Tls>,
     of_https: Option<ServerCertificate>,
     serves_https: bool,
+    has_secret: bool,
 }
 
 impl Certificates {
     /// Loads the files that the options name, and checks that they are those of this node. `http_host` is where
     /// it is reached.
     pub(super) fn load(options: &Node, http_host: &str) -> Result<Self, Failure> {
+        let has_secret = options.tls.secret.is_some();
         let mode = match options.tls.tls_mode {
+            TlsMode::Require if has_secret && options.access.is_insecure => tls::TlsMode::Prefer,
             TlsMode::Require => tls::TlsMode::Require,
             TlsMode::Prefer => tls::TlsMode::Prefer,
         };
-        let of_node = options.tls.files()?.map(|[ca, certificate, key]| {
-            let tls = Tls::from_files(ca, certificate, key)?.mode(mode);
+        let of_files = options.tls.files()?.map(|[ca, certificate, key]| Tls::from_files(ca, certificate, key));
+        let of_node = of_files.or_else(|| options.tls.secret.as_ref().map(Tls::from_secret)).map(|tls| {
+            let tls = tls?.mode(mode);
             tls.use_for_node(&options.cluster, options.id.into()).map(|()| tls)
         });
         let of_node = of_node.transpose().map_err(Failure::Certificate)?;
@@ -42,10 +46,15 @@ impl Certificates {
                 })?)
             }
         };
-        if files == Some(HttpsFiles::OfNode) {
+        if has_secret || files == Some(HttpsFiles::OfNode) {
             of_node.iter().for_each(|tls| tls.keep_host(http_host));
         }
-        Ok(Self { of_node, of_https: of_https.map(|own| own.keep_host(http_host)), serves_https: files.is_some() })
+        Ok(Self {
+            of_node,
+            of_https: of_https.map(|own| own.keep_host(http_host)),
+            serves_https: files.is_some(),
+            has_secret,
+        })
     }
 
     /// Warns of certificates that have expired. A node starts with them, because they can be replaced while it runs.
@@ -72,9 +81,14 @@ impl Certificates {
     pub(super) fn start_https(&self) -> Option<https::Config> {
         if let Some(own) = &self.of_https {
             tokio::spawn(own.clone().reload_periodically());
-            return Some(own.server_config());
         }
-        if self.serves_https { self.of_node.as_ref().map(Tls::server_config) } else { None }
+        let tls = match (&self.of_https, &self.of_node) {
+            (Some(own), Some(of_node)) if self.has_secret => of_node.server_config_beside(own.clone()),
+            (Some(own), _) => own.server_config(),
+            (None, Some(of_node)) if self.serves_https || self.has_secret => of_node.server_config(),
+            (None, _) => return None,
+        };
+        Some(https::Config { tls, is_optional: !self.serves_https })
     }
 
     /// Loads changed files at once, and logs the result.
@@ -87,7 +101,10 @@ impl Certificates {
                 tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
         };
-        log("--tls-ca and --tls-cert", self.of_node.as_ref().map(Tls::reload));
+        log(
+            if self.has_secret { "--secret" } else { "--tls-ca and --tls-cert" },
+            self.of_node.as_ref().map(Tls::reload),
+        );
         log("--https-cert", self.of_https.as_ref().map(ServerCertificate::reload));
     }
 

@@ -12,7 +12,7 @@ pub(super) struct Certificates {}
 
 impl Certificates {
     pub(super) fn load(options: &Node, _: &str) -> Result<Self, Failure> {
-        let needs_tls = options.tls.files()?.is_some() || options.https.files(&options.tls)?.is_some();
+        let needs_tls = options.tls.is_on() || options.https.files(&options.tls)?.is_some();
         if needs_tls { Err(Failure::NoTls) } else { Ok(Self {}) }
     }
 

@@ -124,13 +124,13 @@ impl<S> EmbeddedNode<S> {
     pub(crate) fn running(&self) -> RunningNode<S> {
         let Shared { data, first_start, .. } = &*self.shared;
         let handle = data.slots.own.started().map_or_else(|| Arc::clone(&first_start.handle), |node| node.handle);
-        RunningNode { handle, options: Arc::default(), access: data.guard.clone(), state: PhantomData }
+        RunningNode { handle, options: Arc::default(), access: Arc::clone(&data.access), state: PhantomData }
     }
 
     /// Returns an `App` with the routes for operators. Use it in place of `App::new()`.
     ///
     /// The handlers that you add can take the node's `RaftHandle<S>` or `Entities<T>` as an argument, and are protected like
-    /// [those of a server](Server::routes). Opening a WebSocket counts as a change.
+    /// [those of a server](Server::routes).
     ///
     /// Middleware of the `App` runs before these checks, and also for the routes for operators. So middleware that calls the actor belongs
     /// on a scope, where it can take the handle as an argument. On the `App`, it would fail the probes and `raftctl` while there is no leader.
@@ -196,7 +196,7 @@ impl<S> EmbeddedNode<S> {
     /// - There is no `--app`, and `--host-threads` does not set its workers.
     ///
     /// # Errors
-    /// Those of `serve`, and an error if `--app` is given.
+    /// Those of `serve`, and an error if `--app` is given, or `--secret` without HTTPS.
     ///
     /// # Panics
     /// If this node has been served or run before.
@@ -211,7 +211,7 @@ impl<S> EmbeddedNode<S> {
         B: MessageBody + 'static,
     {
         let (port, serving) = self.shared.end_wait();
-        if let Err(message) = self.shared.ports.check_for_foreign_server() {
+        if let Err(message) = self.shared.ports.check_for_foreign_server(&port) {
             return self.shared.refuse_options(serving, message).await;
         }
         let limiter = ConnectionLimiter::default();
@@ -224,7 +224,7 @@ impl<S> EmbeddedNode<S> {
         let server = match port.https {
             None => server.listen(port.listener),
             #[cfg(feature = "tls")]
-            Some(config) => server.listen_rustls_0_23(port.listener, config),
+            Some(https) => server.listen_rustls_0_23(port.listener, https.tls),
         };
         self.shared.run(serving, Ok(vec![server.map_err(Failure::from)?.run()]), None).await
     }

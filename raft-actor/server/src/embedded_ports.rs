@@ -9,6 +9,7 @@ use crate::http::paths::PublicPort;
 use crate::http_server::{IdleConnections, ServerSetup};
 use crate::options::{HttpOptions, Node};
 use crate::serve::{HttpPort, is_open, listen};
+use crate::{https, open_ports};
 
 /// Maximum number of connections that wait to be accepted. `HttpServer::backlog` does not apply to a port that is open already.
 pub(crate) const BACKLOG: i32 = 2048;
@@ -29,13 +30,18 @@ impl PortOptions {
     }
 
     /// Fails if an option cannot have its effect with an `HttpServer` of the application.
-    pub(crate) fn check_for_foreign_server(&self) -> Result<(), String> {
+    pub(crate) fn check_for_foreign_server(&self, port: &HttpPort) -> Result<(), String> {
         const ADVICE: &str =
             "because this program runs an HttpServer of its own; let it call EmbeddedNode::serve in place of run";
         let origin_of =
             |name: &str| self.given.iter().find(|setting| setting.name == name).map(|setting| &setting.origin);
         if let Some(origin) = origin_of("http-idle-timeout") {
             tracing::warn!("--http-idle-timeout has no effect, {ADVICE} (given by: {origin})");
+        }
+        if port.https.as_ref().is_some_and(|https| https.is_optional) {
+            return Err(format!(
+                "--secret protects the routes for operators only together with --https, {ADVICE}, or add --https"
+            ));
         }
         match origin_of("app") {
             Some(origin) => Err(format!("--app cannot be served, {ADVICE} (given by: {origin})")),
@@ -48,7 +54,6 @@ impl PortOptions {
     }
 
     /// Opens `--app`, and returns the setup of a server for each port. `port` is that of `--http`.
-    #[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
     pub(crate) fn setups(&self, port: HttpPort, idle: &IdleConnections) -> Result<Vec<ServerSetup>, Failure> {
         let HttpPort { listener, https, data } = port;
         let setup = |listener| ServerSetup {
@@ -60,14 +65,13 @@ impl PortOptions {
         let Some(address) = self.app else { return Ok(vec![setup(listener)]) };
         let public = listen(address, "--app")?;
         socket2::SockRef::from(&public).listen(BACKLOG)?;
-        let is_open = is_open(&public, data.guard.is_some() || https.is_some())?;
+        let is_open = is_open(&public, &data.access, https.as_ref())?;
+        let https = https::for_all_clients(https.as_ref());
         tracing::info!("the application's routes and the health checks are also on {address} (--app)");
-        if data.guard.is_some() && https.is_none() && !address.ip().to_canonical().is_loopback() {
-            tracing::warn!(
-                "{address} (--app) is not encrypted, so the network can read its data and tokens; --https encrypts it"
-            );
+        if data.access.tokens.is_some() && https.is_none() {
+            open_ports::warn_of_plain_tokens(address, "--app");
         }
         let for_operators = ServerSetup { threads: 1, ..setup(listener) };
-        Ok(vec![for_operators, ServerSetup { public_port: Some(PublicPort { is_open }), ..setup(public) }])
+        Ok(vec![for_operators, ServerSetup { https, public_port: Some(PublicPort { is_open }), ..setup(public) }])
     }
 }

@@ -22,7 +22,7 @@ pub enum Failure {
     /// The command line is not valid.
     #[error("{0}")]
     Options(#[from] OptionsError),
-    /// The token file, which controls access to the HTTP interface, cannot be used.
+    /// The token file or the local secret, which control access to the HTTP interface, cannot be used.
     #[error(transparent)]
     Access(#[from] AccessError),
     /// An HTTP or Raft port cannot be opened.
@@ -40,7 +40,7 @@ pub enum Failure {
     #[error(
         "{0}{advice}",
         advice = owner_advice(.0)
-            .unwrap_or("; raftctl cert creates certificates, and docs/operate/SECURITY.md says more")
+            .unwrap_or("; raftctl secret and raftctl cert create these files, and docs/operate/SECURITY.md says more")
     )]
     Certificate(raft_transport::tls::TlsError),
     /// The certificate for HTTPS cannot be used.

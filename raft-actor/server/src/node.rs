@@ -6,7 +6,7 @@ use actix_web::http::Uri;
 use raft_actor::{HostBuilder, RaftHost, Settings};
 use serde_json::json;
 
-use super::access::ReloadableAccessList;
+use super::access::AccessRules;
 use super::application::Application;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;
@@ -21,18 +21,15 @@ use super::service::{ApplicationPort, NodePlace};
 use super::status_output::StatusPrinter;
 use crate::output::{LineSender, Output};
 
-/// Loads the files that the options name, and warns of the ports that they leave open.
-fn load_files(
-    application: &Application,
-    options: &Node,
-) -> Result<(Option<Arc<ReloadableAccessList>>, Certificates), Failure> {
+/// Loads the files that the options name, unless they leave a port open.
+fn load_files(application: &Application, options: &Node) -> Result<(Arc<AccessRules>, Certificates), Failure> {
+    open_ports::check(options, application.program.name)?;
     application.record().check_owns(&options.data_dir)?;
     let url = http_url(application, options).parse::<Uri>().unwrap_or_default();
-    let files = (options.access.load_access_list()?, Certificates::load(options, url.host().unwrap_or_default())?);
-    for warning in open_ports::of_node(options, options.app.zip(application.program.port)) {
-        tracing::warn!("{warning}");
-    }
-    Ok(files)
+    let access = AccessRules::load(&options.access, &options.cluster, options.tls.secret.is_some())?;
+    let certificates = Certificates::load(options, url.host().unwrap_or_default())?;
+    open_ports::warn(options, options.app.zip(application.program.port));
+    Ok((Arc::new(access), certificates))
 }
 
 /// Checks what [`run`] does before the node reads its log.
@@ -58,7 +55,7 @@ pub(super) async fn start(
     out: &Output,
 ) -> Result<Option<Serving>, Failure> {
     let mut signals = prepare_process()?;
-    let (guard, certificates) = load_files(&application, &options)?;
+    let (access, certificates) = load_files(&application, &options)?;
     let report = StatusPrinter::new(out, options.json);
     let listener = listen(options.http, "--http")?;
     let Node { id, http, listen: raft, ref cluster, .. } = options;
@@ -70,18 +67,18 @@ pub(super) async fn start(
     let place = NodePlace {
         id,
         data_dir: options.data_dir.clone(),
-        access: guard.clone(),
+        access: Arc::clone(&access),
         port,
         replace_after,
         founding: Arc::default(),
     };
-    let of_transport = (options.clone(), certificates.clone());
+    let of_transport = (options.clone(), certificates.clone(), Arc::clone(&access));
     let of_host = (Arc::clone(&application), options.clone());
-    let tls = if options.tls.tls_cert.is_some() { ", with TLS" } else { "" };
+    let tls = if options.tls.is_on() { ", with TLS" } else { "" };
     let scheme = http_scheme(&options);
     let urls = options.http_peers.iter().map(|peer| peer.url.clone()).chain(options.readers.allowed_origins.clone());
     let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options)]));
-    let bind = move || transport(&of_transport.0, &of_transport.1);
+    let bind = move || transport(&of_transport.0, &of_transport.1, &of_transport.2);
     let http_options = options.host.http(application.host_context(1));
     let build = move || host_builder(&of_host.0, &of_host.1);
     let slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
@@ -108,11 +105,11 @@ pub(super) async fn start(
     tokio::spawn(report.report_leaders(slot.watch_node()));
     let has_front_ends = !options.readers.allowed_origins.is_empty();
     let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names, has_front_ends };
-    Serving::new(&application, vec![node], log, guard, http_options, signals).map(Some)
+    Serving::new(&application, vec![node], log, access, http_options, signals).map(Some)
 }
 
 fn http_scheme(options: &Node) -> &'static str {
-    if options.https.https || options.https.https_cert.is_some() { "https" } else { "http" }
+    if options.https.is_on() { "https" } else { "http" }
 }
 
 /// Returns the URL of this node that it tells the others.

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use actix_web::ResponseError;
+use raft_actor::internal::local_secret::token_in;
 use raft_actor::{NodeId, RaftHandle, StateMachine};
 
-use crate::access::{ReloadableAccessList, Role};
-use crate::http::access::{holder_with_role, token_in};
+use crate::access::{AccessRules, Role};
 use crate::http::request_errors::InvalidRequest;
 
 /// A node that is about to start. `O` are the [application's options](crate::Server::with_options).
@@ -49,7 +49,7 @@ pub struct RunningNode<S, O = ()> {
     /// A `RaftHandle<S>`, or the `EntityHost` of these entities.
     pub(crate) handle: Arc<dyn Any + Send + Sync>,
     pub(crate) options: Arc<O>,
-    pub(crate) access: Option<Arc<ReloadableAccessList>>,
+    pub(crate) access: Arc<AccessRules>,
     pub(crate) state: PhantomData<fn() -> S>,
 }
 
@@ -76,9 +76,11 @@ impl<S, O> RunningNode<S, O> {
     /// # Errors
     /// If the token is missing or unknown, or has a lower role than `needed`.
     pub fn authorize(&self, header: Option<impl AsRef<[u8]>>, needed: Role) -> Result<(), AccessDenied> {
-        let Some(access) = &self.access else { return Ok(()) };
+        if self.access.tokens.is_none() {
+            return Ok(());
+        }
         let token = header.as_ref().map(|header| token_in(header.as_ref()));
-        holder_with_role(&access.list(), token, None, needed).map(drop).map_err(AccessDenied)
+        self.access.holder_with_role(token, None, needed).map(drop).map_err(AccessDenied)
     }
 }
 

@@ -89,7 +89,7 @@ impl NodeOptions {
 
     /// Warns of each protection that is off while the application would silently take its usual option.
     pub(crate) fn warn_of_renamed_protections(&self, node: &Node) {
-        let has_https = node.https.https || node.https.https_cert.is_some();
+        let has_https = node.https.is_on();
         for (name, is_on) in [
             ("tokens", node.access.tokens.is_some()),
             ("tls-cert", node.tls.tls_cert.is_some()),

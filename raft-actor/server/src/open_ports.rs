@@ -1,45 +1,65 @@
-//! Says at the start which ports the options leave open, because an operator who sets one option may take the node for protected.
+//! Refuses the options that would leave a port open to other machines.
 
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use crate::options::{Node, TlsMode};
+use crate::options::{Node, OptionsError, TlsMode};
 use crate::program::PortServer;
 
-/// Returns a warning for each protection that a port of this node lacks. `app` is the application's port, if there is one.
-pub(crate) fn of_node(options: &Node, app: Option<(SocketAddr, PortServer)>) -> Vec<String> {
-    let has_tokens = options.access.tokens.is_some();
-    let has_tls = options.tls.tls_cert.is_some();
-    let has_https = options.https.https || options.https.https_cert.is_some();
-    let is_public = |address: SocketAddr| !address.ip().to_canonical().is_loopback();
-    let mut warnings = Vec::new();
-    let mut http_ports = vec![(options.http, "--http", "read and change all data, and remove nodes")];
+pub(crate) fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+/// Fails if `--listen` or `--http` lies beyond loopback without protection, unless the operator has asked for that.
+///
+/// The Raft port needs mutual TLS. The routes for operators always need a credential, so HTTP only needs the encryption that
+/// keeps the credential and the data from the network. `--app` has only the application's routes, which are public.
+pub(crate) fn check(options: &Node, program: &str) -> Result<(), OptionsError> {
+    if options.access.is_insecure {
+        return Ok(());
+    }
+    let tls = &options.tls;
+    let refuse = |address, option, reason| {
+        Err(OptionsError::Unprotected { address, option, reason, program: program.to_owned() })
+    };
+    if !is_loopback(options.listen) {
+        if !tls.is_on() {
+            return refuse(options.listen, "--listen", "anyone who reaches it could read and change all data");
+        }
+        if tls.tls_mode == TlsMode::Prefer {
+            return refuse(options.listen, "--listen", "--tls-mode prefer lets anyone in without a certificate");
+        }
+    }
+    if !is_loopback(options.http) && tls.secret.is_none() && !options.https.is_on() {
+        return refuse(options.http, "--http", "without --https the network could read its credentials and backups");
+    }
+    Ok(())
+}
+
+/// Logs what the options leave to the operator or to the program. `app` is the application's port, if there is one.
+pub(crate) fn warn(options: &Node, app: Option<(SocketAddr, PortServer)>) {
+    if options.access.is_insecure && !(is_loopback(options.listen) && is_loopback(options.http)) {
+        tracing::warn!("this node runs with --insecure, so its ports are safe only on a network that you trust");
+    }
+    let has_plain_tokens = options.access.tokens.is_some() && !options.https.is_on();
+    if has_plain_tokens {
+        warn_of_plain_tokens(options.http, "--http");
+    }
     match app {
-        Some((app, PortServer::Node)) => http_ports.push((app, "--app", "use all routes of the application")),
-        Some((app, PortServer::Program)) => warnings.push(of_program_port(format_args!("{app} (--app)"))),
-        None => {}
+        Some((app, PortServer::Node)) if has_plain_tokens => warn_of_plain_tokens(app, "--app"),
+        Some((app, PortServer::Program)) => tracing::warn!("{}", of_program_port(format_args!("{app} (--app)"))),
+        Some((_, PortServer::Node)) | None => {}
     }
-    for (address, option, harm) in http_ports.into_iter().filter(|(address, ..)| is_public(*address)) {
-        if !has_tokens {
-            warnings.push(format!("whoever reaches {address} ({option}) can {harm}; --tokens FILE asks for a token"));
-        }
-        if !has_https && (has_tokens || has_tls) {
-            warnings.push(format!(
-                "{address} ({option}) is not encrypted, so the network can read its data and tokens; \
-                 --https encrypts it"
-            ));
-        }
+}
+
+/// The application's clients choose their own way, such as a load balancer that ends TLS.
+pub(crate) fn warn_of_plain_tokens(address: SocketAddr, option: &str) {
+    if !is_loopback(address) {
+        tracing::warn!(
+            "{address} ({option}) is not encrypted for the application's routes, so the network can read their data and \
+             tokens; --https encrypts it"
+        );
     }
-    if is_public(options.listen) {
-        let open =
-            format!("whoever reaches {} (--listen) can read and change all data without a token", options.listen);
-        if has_tls && options.tls.tls_mode == TlsMode::Prefer {
-            warnings.push(format!("{open}; remove --tls-mode prefer when all nodes and clients have certificates"));
-        } else if !has_tls && (has_tokens || has_https) {
-            warnings.push(format!("{open}; --tls-ca, --tls-cert and --tls-key protect this port"));
-        }
-    }
-    warnings
 }
 
 /// Returns the warning for a port whose listener the program has got. The node never sees its connections.
@@ -59,30 +79,37 @@ mod tests {
     use crate::options::{Command, CommandLine};
 
     #[test]
-    fn each_open_port_is_named_with_its_remedy() {
+    fn each_port_beyond_loopback_needs_its_protection() {
         const TLS: &str = "--tls-ca a --tls-cert b --tls-key c";
-        let node = Some(PortServer::Node);
-        let program = Some(PortServer::Program);
-        let all = format!("{TLS} --https --tokens t");
-        for (host, more, server, expected) in [
-            ("127.0.0.1", "--tokens t", node, &[][..]),
-            ("0.0.0.0", &all, node, &[]),
-            ("0.0.0.0", &all, program, &[("0.0.0.0:3 (--app)", "serve_http")]),
-            ("127.0.0.1", "", program, &[("127.0.0.1:3 (--app)", "Origin")]),
-            ("0.0.0.0", "", node, &[("(--http)", "--tokens FILE"), ("(--app)", "--tokens FILE")]),
-            ("0.0.0.0", "--tokens t", None, &[("(--http)", "--https"), ("(--listen)", "--tls-ca")]),
-            ("0.0.0.0", &format!("{TLS} --tokens t"), node, &[("(--http)", "--https"), ("(--app)", "--https")]),
-            ("0.0.0.0", &format!("{all} --tls-mode prefer"), None, &[("(--listen)", "--tls-mode")]),
+        const OWN: &str = "127.0.0.1";
+        const ALL: &str = "0.0.0.0";
+        for (listen, http, more, refused) in [
+            (OWN, "[::1]", "", None),
+            (OWN, OWN, "--secret s --tls-mode prefer", None),
+            (ALL, ALL, "--secret s", None),
+            (ALL, ALL, "--insecure", None),
+            (ALL, ALL, &format!("{TLS} --https --tokens t"), None),
+            (ALL, OWN, TLS, None),
+            (OWN, ALL, "--https-cert a --https-key b", None),
+            (ALL, OWN, "", Some("--listen")),
+            (ALL, ALL, "--tokens t --https-cert a --https-key b", Some("--listen")),
+            (ALL, ALL, "--secret s --tls-mode prefer", Some("--tls-mode prefer")),
+            (ALL, ALL, &format!("{TLS} --https --tokens t --tls-mode prefer"), Some("--tls-mode prefer")),
+            (OWN, ALL, "", Some("--http")),
+            (ALL, ALL, &format!("{TLS} --tokens t"), Some("--https")),
         ] {
             let line =
-                format!("kv node --id 1 --cluster c --data-dir d --join --listen {host}:1 --http {host}:2 {more}");
+                format!("kv node --id 1 --cluster c --data-dir d --join --listen {listen}:1 --http {http}:2 {more}");
             let Some(Command::Node(options)) = CommandLine::parse_from(line.split_whitespace()).command else {
                 panic!("it says node");
             };
-            let warnings = of_node(&options, format!("{host}:3").parse().ok().zip(server));
-            assert_eq!(warnings.len(), expected.len(), "{line}: {warnings:?}");
-            for (warning, (port, remedy)) in warnings.iter().zip(expected) {
-                assert!(warning.contains(port) && warning.contains(remedy), "{line}: {warning}");
+            match (check(&options, "kv").map_err(|error| error.to_string()), refused) {
+                (Ok(()), None) => {}
+                (Err(message), Some(cause)) => {
+                    let parts = [cause, "raftctl secret > kv.secret", "--secret kv.secret", "--insecure"];
+                    assert!(parts.iter().all(|part| message.contains(part)), "{line}: {message}");
+                }
+                (outcome, _) => panic!("{line}: {outcome:?}"),
             }
         }
     }

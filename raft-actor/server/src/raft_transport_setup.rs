@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use raft_transport::Tcp;
 
+use super::access::AccessRules;
 use super::certificates::Certificates;
 use super::failure::Failure;
 use super::options::Node;
@@ -16,9 +17,15 @@ pub(super) fn bind(address: SocketAddr, option: &'static str) -> Result<Tcp, Fai
 /// Opens the port for the other nodes as the options say. The others connect to the address in this node's own `--peer`
 /// option. That may differ from the address on which the node listens: behind address translation, in a container, or
 /// if it listens on all interfaces.
-pub(super) fn transport(options: &Node, certificates: &Certificates) -> Result<Tcp, Failure> {
+pub(super) fn transport(options: &Node, certificates: &Certificates, access: &AccessRules) -> Result<Tcp, Failure> {
     let members = options.joining.join.iter().flatten().cloned();
-    let transport = certificates.protect(bind(options.listen, "--listen")?).seeds(members);
+    let mut transport = certificates.protect(bind(options.listen, "--listen")?).seeds(members);
+    if access.is_insecure {
+        transport = transport.insecure();
+    }
+    if let Some(tokens) = access.tokens.clone() {
+        transport = transport.listed_roles(move |names| tokens.role_of_certificate(names));
+    }
     Ok(match options.peers.iter().find(|peer| peer.id == options.id) {
         Some(own) => transport.advertise(&own.address),
         None => transport,
@@ -39,7 +46,7 @@ mod tests {
         let Some(Command::Node(node)) = CommandLine::parse_from(line.split(' ').chain(peers)).command else {
             panic!("it says node");
         };
-        transport(&node, &Certificates::default()).expect("a free port").address()
+        transport(&node, &Certificates::default(), &AccessRules::default()).expect("a free port").address()
     }
 
     #[test]

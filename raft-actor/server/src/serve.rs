@@ -16,7 +16,7 @@ use raft_transport::{Tcp, descriptors};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::access::ReloadableAccessList;
+use super::access::{AccessRules, ReloadableAccessList};
 use super::application::Application;
 use super::certificates::Certificates;
 use super::failure::Failure;
@@ -27,6 +27,7 @@ use super::http::port_data::PortData;
 use super::http_server::{IdleConnections, ServerSetup, StalledReaders, http_server};
 use super::https;
 use super::node_slot::NodeSlot;
+use super::open_ports::is_loopback;
 use super::options::HttpOptions;
 use super::program::PortServer;
 use super::signals::{Request, Signals};
@@ -97,8 +98,13 @@ pub(super) fn check_start(
 }
 
 /// Returns whether only its address keeps foreign pages from a port. Tokens and certificates, its credentials, do that by themselves.
-pub(super) fn is_open(listener: &TcpListener, has_credentials: bool) -> std::io::Result<bool> {
-    Ok(!has_credentials && listener.local_addr()?.ip().to_canonical().is_loopback())
+pub(super) fn is_open(
+    listener: &TcpListener,
+    access: &AccessRules,
+    https: Option<&https::Config>,
+) -> std::io::Result<bool> {
+    let has_credentials = access.tokens.is_some() || https::for_all_clients(https).is_some();
+    Ok(!has_credentials && is_loopback(listener.local_addr()?))
 }
 
 /// An open HTTP port of a node.
@@ -121,17 +127,16 @@ pub(super) struct Serving {
 }
 
 impl Serving {
-    /// If `guard` is set, clients need a token or certificate from its access list.
-    #[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
     pub(super) fn new(
         application: &Arc<Application>,
         nodes: Vec<ServedNode>,
         log: Option<LineSender>,
-        guard: Option<Arc<ReloadableAccessList>>,
+        access: Arc<AccessRules>,
         options: HttpOptions,
         signals: Signals,
     ) -> Result<Self, Failure> {
         let mut background = JoinSet::new();
+        let guard = access.tokens.clone();
         if let Some(guard) = guard.clone() {
             background.spawn(guard.reload_on_change().map(drop));
         }
@@ -158,21 +163,23 @@ impl Serving {
             let slots = chaos::NodeSlots { own: slot, all: slots.clone() };
             // Both ports get their data and their checks here, so that no protection covers only one of them.
             for (listener, application_port) in listeners {
-                let is_open = is_open(&listener, guard.is_some() || https.is_some())?;
+                let https =
+                    if application_port.is_some() { https::for_all_clients(https.as_ref()) } else { https.clone() };
+                let is_open = is_open(&listener, &access, https.as_ref())?;
                 let data = PortData {
                     application: Arc::clone(application),
                     slots: slots.clone(),
                     page: page.clone(),
                     log: log.clone(),
                     certificates: certificates.clone(),
-                    guard: guard.clone(),
+                    access: Arc::clone(&access),
                     host_names: host_names.clone().checked_for_all_requests(is_open),
                     answers: answers.clone(),
                     stalled: stalled.clone(),
                     application_port,
                     varies_by_origin: has_front_ends && application.has_default_cors,
                 };
-                ports.push(HttpPort { listener, https: https.clone(), data });
+                ports.push(HttpPort { listener, https, data });
             }
         }
         Ok(Self { ports, slots, certificates, guard, options, signals, background })

@@ -46,6 +46,7 @@ pub struct Server<S, O = ()> {
     routes: Vec<Box<Routes>>,
     is_http_multi_threaded: bool,
     roles: Option<Arc<Roles>>,
+    has_private_routes: bool,
     retry_headers: RetryHeaders,
     checks_origins: bool,
     has_default_cors: bool,
@@ -128,6 +129,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             is_http_multi_threaded: false,
             roles,
             retry_headers: RetryHeaders::default(),
+            has_private_routes: false,
             checks_origins: true,
             has_default_cors: true,
             passes_preflights: false,
@@ -181,6 +183,14 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// Each function of `routes` then runs once for each thread. So create the data that all requests share outside of it.
     pub fn multi_threaded_http(mut self) -> Self {
         self.is_http_multi_threaded = true;
+        self
+    }
+
+    /// Protects the application's routes on an address beyond loopback like those for operators, so that they need TLS and a
+    /// credential with the [role](Self::roles) for the request. That is for a service whose routes are its data, such as `raft-kv`.
+    /// By default, they are public unless the node has `--tokens`.
+    pub fn private_routes(mut self) -> Self {
+        self.has_private_routes = true;
         self
     }
 
@@ -478,6 +488,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             renamed_options: Vec::new(),
             roles,
             retry_headers,
+            has_private_routes: self.has_private_routes,
             checks_origins: self.checks_origins,
             has_default_cors: self.has_default_cors,
             passes_preflights: self.passes_preflights,

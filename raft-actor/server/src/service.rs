@@ -15,7 +15,7 @@ use raft_actor::recovery::StoredCommand;
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
 use tokio::sync::watch;
 
-use crate::access::ReloadableAccessList;
+use crate::access::AccessRules;
 use crate::failure::{BoxError, Failure};
 
 pub(crate) type TaskFuture = BoxFuture<'static, Result<(), BoxError>>;
@@ -56,7 +56,7 @@ pub(crate) trait Service: Sync {
 pub(crate) struct NodePlace {
     pub(crate) id: u64,
     pub(crate) data_dir: PathBuf,
-    pub(crate) access: Option<Arc<ReloadableAccessList>>,
+    pub(crate) access: Arc<AccessRules>,
     /// The application's own port. It stays open while the node restarts.
     pub(crate) port: Option<Arc<ApplicationPort>>,
     /// The value of `--replace-after`.

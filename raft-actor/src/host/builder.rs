@@ -40,10 +40,10 @@ pub(super) enum LogLocation {
 ///
 /// | for | do this |
 /// |---|---|
-/// | TLS between the nodes | Turn on the feature `tls` of `raft-transport`, and use `Tcp::bind(..)?.tls(Tls::from_files(ca, certificate, key)?)` |
+/// | TLS between the nodes | Turn on the feature `tls` of `raft-transport`, and use `Tcp::bind(..)?.tls(Tls::from_secret(path)?)`. An address beyond loopback needs that |
 /// | settings from a file | Deserialize `Settings`, `QueueLimits`, `TcpOptions` and `ClientOptions` with serde |
 /// | a log | Call `tracing_subscriber::fmt::init()`. Otherwise the library prints nothing, not even why a node has stopped, unless tracing's feature `log` passes its lines to a logger of yours |
-/// | `raftctl` and the operator's routes | Turn on the feature `actix-web`, and add `.app_data(raft.clone()).configure(admin_routes::<S>)`. **These routes check no token**, so keep them private. You can also [add the status page](crate::manual::internals::lab) |
+/// | `raftctl` and the operator's routes | Turn on the feature `actix-web`, and add `.app_data(raft.clone()).configure(admin_routes::<S>)`. They serve this user on this machine, unless an `AdminAccess` admits others. You can also [add the status page](crate::manual::internals::lab) |
 /// | metrics and status in another framework | Serve `Metrics::of(&raft.admin()).to_string()` and `raft.admin().status_report()` |
 /// | a shutdown | Wait for a signal or for `raft.stopped()`. Call `raft.shutdown()`, and only then stop your HTTP server |
 /// | many connections | Raise the limit of open files, because the log needs file descriptors too |

@@ -62,6 +62,11 @@ pub mod frame {
     pub use crate::envelope::codec::frame::*;
 }
 
+/// The secret of one user on one machine, and other tokens.
+pub mod local_secret {
+    pub use crate::local_secret::*;
+}
+
 /// Shows each step of a node's core to the simulator's checks.
 pub mod observer {
     pub use crate::observer::*;

@@ -31,6 +31,8 @@ pub enum ClientNotice {
     CannotApply(u64),
     /// A request of the message with this id is refused as a `BadRequest` by the build in charge. The next build may know it.
     UnknownToBuild(u64),
+    /// The message with this id is refused as a `BadRequest`, because the role of the client's certificate does not allow it.
+    RoleTooLow(u64),
 }
 
 impl ClientNotice {
@@ -80,7 +82,7 @@ mod tests {
 
     #[test]
     fn notices_have_their_documented_bytes() {
-        let notices: [(_, &[u8]); 7] = [
+        let notices: [(_, &[u8]); 8] = [
             (ClientNotice::Members([(NodeId::new(2), "b:1".to_owned())].into()), b"\x81\xa7Members\x81\x02\xa3b:1"),
             (ClientNotice::DiskFull(7), b"\x81\xa8DiskFull\x07"),
             (ClientNotice::GroupDestroyed(7), b"\x81\xaeGroupDestroyed\x07"),
@@ -88,6 +90,7 @@ mod tests {
             (ClientNotice::Postponed(7), b"\x81\xa9Postponed\x07"),
             (ClientNotice::CannotApply(7), b"\x81\xabCannotApply\x07"),
             (ClientNotice::UnknownToBuild(7), b"\x81\xaeUnknownToBuild\x07"),
+            (ClientNotice::RoleTooLow(7), b"\x81\xaaRoleTooLow\x07"),
         ];
         for (notice, bytes) in notices {
             assert_eq!(notice.to_reply(), reply(0xffff_ffff_ffff_fffc, bytes));

@@ -2,7 +2,7 @@
 
 use actix_web::error::QueryPayloadError;
 use actix_web::http::StatusCode;
-use actix_web::http::header::HeaderName;
+use actix_web::http::header::{HeaderName, WWW_AUTHENTICATE};
 use actix_web::web::Query;
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use serde::de::DeserializeOwned;
@@ -28,6 +28,9 @@ pub(super) enum BadRequest {
     /// The body did not arrive within the request's timeout.
     #[error("the body did not arrive within {timeout_ms} ms; nothing was changed")]
     BodyTooSlow { timeout_ms: u128 },
+    /// The request lacks the credential of an operator.
+    #[error("{detail}")]
+    Unauthorized { detail: String },
     /// A browser sends the request for a page of another site.
     #[error("pages of other sites may not do that; use a program such as curl, or the page of this node")]
     ForeignPage,
@@ -74,6 +77,7 @@ impl BadRequest {
             Self::Transfer { .. } => ErrorCode::BadJson,
             Self::Membership { .. } | Self::Address { .. } => ErrorCode::BadMembership,
             Self::BodyTooSlow { .. } => ErrorCode::BodyTooSlow,
+            Self::Unauthorized { .. } => ErrorCode::TokenMissing,
             Self::ForeignPage => ErrorCode::ForeignPage,
             Self::Precondition { .. } => ErrorCode::BadPrecondition,
             Self::WrongMethod { .. } => ErrorCode::WrongMethod,
@@ -93,6 +97,7 @@ impl ResponseError for BadRequest {
             | Self::Precondition { .. } => StatusCode::BAD_REQUEST,
             Self::GroupMissing { .. } => StatusCode::BAD_REQUEST,
             Self::NoSuchGroup => StatusCode::NOT_FOUND,
+            Self::Unauthorized { .. } => StatusCode::UNAUTHORIZED,
             Self::ForeignPage => StatusCode::FORBIDDEN,
             Self::BodyTooSlow { .. } => StatusCode::REQUEST_TIMEOUT,
             Self::WrongMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
@@ -100,6 +105,10 @@ impl ResponseError for BadRequest {
     }
 
     fn error_response(&self) -> HttpResponse {
-        HttpResponse::build(self.status_code()).json(json!({ "error": self.code(), "detail": self.to_string() }))
+        let mut response = HttpResponse::build(self.status_code());
+        if let Self::Unauthorized { .. } = self {
+            response.insert_header((WWW_AUTHENTICATE, "Bearer"));
+        }
+        response.json(json!({ "error": self.code(), "detail": self.to_string() }))
     }
 }

@@ -2,7 +2,7 @@
 //! machine.
 //!
 //! [`admin_routes`] adds them to an application with one call. `raftctl`, Prometheus and load balancers can then use
-//! the application. The crate `raft-actor-server` has them too, and adds tokens, `raftctl init` and `raftctl log-level`.
+//! the application. The crate `raft-actor-server` has them too, and adds roles, `raftctl init` and `raftctl log-level`.
 //!
 //! | request | answer |
 //! |---|---|
@@ -21,6 +21,7 @@
 //! | `GET /health/live` | 200 as long as the node runs |
 //! | `GET /health/ready` | 200 if this node can serve a write or a linearizable read now, and its disk confirms writes; otherwise 503 |
 //! | any request that cannot be served now | 503 `{"error":..,"maybe_applied":bool,"leader_id":..,"detail":..}` |
+//! | any request but a health check, without a [credential](AdminAccess) | 401 `{"error":"token_missing","detail":..}` |
 //! | any invalid request | 4xx `{"error":..,"detail":..}` |
 //!
 //! Each path that accepts `GET` also accepts `HEAD`. Every request that has to wait for other nodes accepts
@@ -38,6 +39,7 @@ use serde::de::DeserializeOwned;
 
 use crate::StateMachine;
 
+mod access;
 mod address;
 mod backup;
 mod bad_request;
@@ -61,6 +63,7 @@ mod targets;
 mod transfer;
 
 pub use crate::Metrics;
+pub use access::AdminAccess;
 use bad_request::BadRequest;
 pub use json::{JsonError, JsonReader};
 pub use not_ready::explained;
@@ -75,21 +78,23 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// Adds the routes of this [module](self). The application's data must contain the node's [`RaftHandle`](crate::RaftHandle), as for
 /// handlers that extract one. A host with several groups uses [`host_routes`] instead.
 ///
-/// Anyone who can reach these routes can change the membership, so do not make them public.
+/// Only the health checks are open to all. [`AdminAccess`] says who may use the other routes, by default the program's user on this machine.
 ///
 /// ```
 /// use actix_web::{App, test};
-/// use raft_actor::web::admin_routes;
+/// use raft_actor::web::{AdminAccess, admin_routes};
 /// # use raft_actor::LocalCluster;
 /// # use raft_actor::internal::test_counter::Counter;
 /// # #[actix_rt::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = LocalCluster::<Counter>::start(3).await?;
 /// # let raft = cluster.node(1);
-/// let app = App::new().app_data(raft.clone()).configure(admin_routes::<Counter>);
+/// let access = AdminAccess::token("long and random");
+/// let app = App::new().app_data(raft.clone()).app_data(access).configure(admin_routes::<Counter>);
 /// let app = test::init_service(app).await;
 ///
-/// let request = test::TestRequest::get().uri("/raft/status").to_request();
+/// let token = ("authorization", "Bearer long and random");
+/// let request = test::TestRequest::get().uri("/raft/status").insert_header(token).to_request();
 /// let status: serde_json::Value = test::call_and_read_body_json(&app, request).await;
 /// assert_eq!(status["node_id"], 1);
 /// # Ok(())

@@ -208,7 +208,8 @@ pub async fn allow_cross_origin(
 ) -> Result<ServiceResponse<impl MessageBody>, Error> {
     let options = request.app_data::<PageOptions>().filter(|page| !page.origins.is_empty() || page.discovery.is_some());
     let varies = options.is_some();
-    let is_read = [Method::GET, Method::HEAD].contains(request.method());
+    let is_read =
+        [Method::GET, Method::HEAD].contains(request.method()) || super::route_table::is_preflight(request.request());
     let allowed = options.zip(request.headers().get(ORIGIN)).and_then(|(options, origin)| {
         let is_allowed = is_read && origin.to_str().is_ok_and(|origin| options.allows(origin));
         is_allowed.then(|| origin.clone())

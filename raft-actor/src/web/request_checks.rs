@@ -87,7 +87,10 @@ mod tests {
     #[actix_rt::test]
     async fn admin_routes_refuse_foreign_pages_and_preconditions() {
         let cluster = LocalCluster::<Counter>::start(1).await.expect("a cluster");
-        let app = App::new().app_data(cluster.node(1).clone()).configure(crate::web::admin_routes::<Counter>);
+        let app = App::new()
+            .app_data(cluster.node(1).clone())
+            .app_data(crate::web::AdminAccess::insecure())
+            .configure(crate::web::admin_routes::<Counter>);
         let app = init_service(app).await;
         for path in ["/raft/membership", "/raft/transfer", "/raft/snapshot", "/raft/backup"] {
             for (header, status, error) in [

@@ -3,16 +3,17 @@
 use std::rc::Rc;
 
 use actix_web::http::Method;
-use actix_web::http::header::{ALLOW, HeaderValue};
+use actix_web::http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ALLOW, HeaderValue};
 use actix_web::middleware::from_fn;
 use actix_web::web::{self, Payload, ServiceConfig};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
 
 use super::{
-    BadRequest, Target, address, allow_cross_origin, backup, events, groups, health, membership, purge, repair,
-    snapshot, status, transfer,
+    AdminAccess, BadRequest, Target, address, allow_cross_origin, backup, events, groups, health, membership, purge,
+    repair, snapshot, status, transfer,
 };
+use crate::local_secret::LocalRights;
 
 /// The response of a route.
 pub type Answer = LocalBoxFuture<'static, Result<HttpResponse>>;
@@ -33,7 +34,8 @@ pub enum Methods {
     GetAndPost,
 }
 
-/// Adds a path, with and without a slash at its end. Other methods get the status 405.
+/// Adds a path, with and without a slash at its end. Other methods get the status 405. All paths but the health checks need an
+/// [operator](AdminAccess).
 ///
 /// All routes have one type of handler, because the compiler generates actix-web's code again for each type.
 pub fn add_route(
@@ -49,12 +51,19 @@ pub fn add_route(
         Methods::GetAndPost => ("GET, HEAD, POST", false),
         Methods::Post => ("POST", false),
     };
+    let is_health_check = path.starts_with("/health/");
     let handler = move |http: HttpRequest, body: Payload| {
-        if allowed.split(", ").any(|method| http.method() == method) {
-            answer(http, body)
+        let needed = if is_shared && http.method().is_safe() { LocalRights::Read } else { LocalRights::Administer };
+        let response = if is_shared && is_preflight(&http) {
+            HttpResponse::NoContent().insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "authorization")).finish()
+        } else if !allowed.split(", ").any(|method| http.method() == method) {
+            wrong_method(allowed)
+        } else if !is_health_check && let Err(refusal) = AdminAccess::check(&http, needed) {
+            refusal.error_response()
         } else {
-            Box::pin(async move { Ok(wrong_method(allowed)) })
-        }
+            return answer(http, body);
+        };
+        Box::pin(async { Ok(response) })
     };
     let resource = web::resource([path.to_owned(), format!("{path}/")]).to(handler);
     if is_shared {
@@ -62,6 +71,12 @@ pub fn add_route(
     } else {
         config.service(resource);
     }
+}
+
+/// Returns whether a browser asks if a page of another origin may read with a token.
+pub(super) fn is_preflight(http: &HttpRequest) -> bool {
+    let method = http.headers().get(ACCESS_CONTROL_REQUEST_METHOD);
+    http.method() == Method::OPTIONS && method.is_some_and(|method| method == "GET")
 }
 
 fn wrong_method(allowed: &'static str) -> HttpResponse {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, Result, web};
 
+pub use super::access::is_from_loopback;
 pub use super::groups::describe_group;
 pub use super::health::membership_fault;
 pub use super::membership::MembershipChange;

@@ -40,6 +40,7 @@ fn server() -> Server<Store, HistoryOptions> {
         .example(|first, last| format!("curl -X PUT {first}/kv/x -d 3\ncurl {last}/kv/x"))
         .host(|host, _| host.placement(Placement::own_threads().apply_inline()))
         .routes(move |app| app.app_data(bodies.clone()).configure(http::data_routes))
+        .private_routes()
         .multi_threaded_http()
         .without_default_cors()
         .retry_headers(|_method, _path| true)

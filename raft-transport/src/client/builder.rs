@@ -42,7 +42,8 @@ impl<S: StateMachine> ClientBuilder<S> {
     /// Encrypts the connection, and checks that a node of the cluster is at its other end. The certificate has to name a
     /// client of the cluster, or a node. Needs the feature `tls`.
     ///
-    /// `raftctl cert client billing --cluster demo` creates such a certificate. Load it with
+    /// With `Tls::from_secret("demo.secret")`, the client may do everything. For lesser rights,
+    /// `raftctl cert client billing --cluster demo --role read --secret demo.secret` creates a certificate. Load it with
     /// `Tls::from_files("certs/ca.pem", "certs/client-billing.pem", "certs/client-billing.key")`.
     #[cfg(feature = "tls")]
     #[must_use]

@@ -36,6 +36,10 @@ pub enum RemoteError {
     #[error("the request cannot be encoded and decoded again; check its serde attributes and the members' builds")]
     #[non_exhaustive]
     BadRequest {},
+    /// The [role](crate::Role) of this client's certificate allows no writes. Nothing was applied.
+    #[error("the certificate of this client may only read; give it one with the role write")]
+    #[non_exhaustive]
+    RoleTooLow {},
     /// The [build in charge](raft_actor::HostBuilder::one_build_at_a_time) cannot read all of the request. Nothing was applied.
     /// Try again after the rollout.
     #[error(
@@ -156,6 +160,7 @@ impl RequestError for RemoteError {
             | Self::UnknownToLeader {}
             | Self::TooManyWaiters {} => true,
             Self::BadRequest {}
+            | Self::RoleTooLow {}
             | Self::TooLarge { .. }
             | Self::BadAnswer { .. }
             | Self::Panicked {}
@@ -189,6 +194,7 @@ impl RemoteError {
             | Self::Closed { maybe_applied } => *maybe_applied,
             Self::Overloaded {}
             | Self::BadRequest {}
+            | Self::RoleTooLow {}
             | Self::TooLarge { .. }
             | Self::TooManyWaiters {}
             | Self::KeyReused {}

@@ -309,6 +309,7 @@ impl PendingRequests {
         | ClientNotice::GroupDestroyed(id)
         | ClientNotice::GroupUnknown(id)
         | ClientNotice::UnknownToBuild(id)
+        | ClientNotice::RoleTooLow(id)
         | ClientNotice::CannotApply(id) = &notice
             && let Some(flight) = self.flights.get_mut(id)
         {
@@ -359,8 +360,10 @@ impl PendingRequests {
     /// Fails a request that the engine does not repeat.
     fn give_up(&mut self, request: PendingRequest, error: ForwardError, notice: Option<&ClientNotice>, now: Instant) {
         let may_pass = matches!(notice, Some(ClientNotice::UnknownToBuild(_)));
+        let is_forbidden = matches!(notice, Some(ClientNotice::RoleTooLow(_)));
         let maybe_applied = request.attempts.maybe_applied();
         let error = match error {
+            ForwardError::BadRequest if !maybe_applied && is_forbidden => RemoteError::RoleTooLow {},
             ForwardError::BadRequest if !maybe_applied && may_pass => RemoteError::UnknownToLeader {},
             ForwardError::BadRequest if !maybe_applied => RemoteError::BadRequest {},
             ForwardError::SessionExpired => RemoteError::SessionExpired { maybe_applied },

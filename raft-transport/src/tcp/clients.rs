@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use raft_actor::envelope::{Body, Envelope, codec};
+use raft_actor::envelope::{Body, Envelope, Forward, ForwardError, ForwardReply, codec};
 use raft_actor::internal::frame::{Frame, LENGTH_BYTES};
 use raft_actor::internal::remote::ClientNotice;
 use raft_actor::transport::FlowControlCredit;
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use super::client_answers::ClientAnswers;
 use super::client_frames::ClientFrameReader;
+use super::client_roles::ClientRights;
 use super::frames::FrameDecoder;
 use super::receive::{self, CloseReason};
 use super::{TcpCounterKind, TransportState, complain, handshake};
@@ -43,6 +44,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
     };
     shared.counters.increment(TcpCounterKind::ClientsAdmitted);
     tracing::debug!(%address, "accepted a client");
+    let rights = ClientRights::of(&stream, &shared.hello.cluster, shared.listed_roles.clone());
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
         Err(error) => return tracing::debug!(%address, %error, "closed the connection of a client"),
@@ -58,7 +60,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
         }
         never = tell_members(shared, &answers, told) => match never {},
         never = ask_postponed_reads(shared, &answers) => match never {},
-        reason = read_requests(shared, reader, &answers) => reason,
+        reason = read_requests(shared, reader, &answers, &rights) => reason,
     };
     if matches!(reason, CloseReason::SlowClient) {
         answers.pipe.reset();
@@ -98,8 +100,20 @@ async fn ask_postponed_reads(shared: &TransportState, answers: &Arc<ClientAnswer
     }
 }
 
+/// Answers requests that the client's role does not allow.
+fn refuse(answers: &ClientAnswers, group: GroupId, forward: &Forward) {
+    answers.send_or_refuse(group, ClientNotice::RoleTooLow(forward.id).to_reply());
+    let outcomes = vec![Err(ForwardError::BadRequest); forward.requests.len()];
+    answers.send_or_refuse(group, ForwardReply { id: forward.id, first: 0, outcomes });
+}
+
 /// Passes the client's requests to the host until the connection ends.
-async fn read_requests(shared: &TransportState, reader: ReadHalf, answers: &Arc<ClientAnswers>) -> CloseReason {
+async fn read_requests(
+    shared: &TransportState,
+    reader: ReadHalf,
+    answers: &Arc<ClientAnswers>,
+    rights: &ClientRights,
+) -> CloseReason {
     let frames = FrameDecoder::new(shared.options.frame_bytes_max);
     let mut reader = ClientFrameReader::new(reader, frames, Rc::clone(&shared.clients_frames));
     loop {
@@ -128,6 +142,11 @@ async fn read_requests(shared: &TransportState, reader: ReadHalf, answers: &Arc<
                 let Envelope { group, body: Body::Forward(forward), .. } = envelope else {
                     return CloseReason::Presumptuous;
                 };
+                if !rights.allow(forward.kind) {
+                    refuse(answers, group, &forward);
+                    tokio::task::yield_now().await;
+                    continue;
+                }
                 let credit = Arc::clone(&shared.clients_credit).acquire_many_owned(cost).await;
                 shared.counters.increment(TcpCounterKind::MessagesIn);
                 let request = answers.accept(group, forward);

@@ -16,6 +16,7 @@
 //! | `peer_link` | one outgoing connection: connect, write, reconnect |
 //! | `frames` | splitting a stream into frames |
 //! | `clients` | serving clients without a node |
+//! | `client_roles` | what each of them may do |
 //! | `client_frames` | memory for their large requests |
 //! | `client_answers` | memory for their answers |
 //! | `urgent_connection` | a second connection to the same peer, for heartbeats, votes and replies |
@@ -54,6 +55,7 @@ use tokio::time::Instant;
 mod address;
 mod client_answers;
 mod client_frames;
+mod client_roles;
 mod clients;
 mod counters;
 mod encryption;
@@ -81,12 +83,14 @@ pub use counters::{TcpCounterKind, TcpCounters};
 pub use options::TcpOptions;
 
 use client_frames::ClientFrameBudget;
+use client_roles::ListedRoles;
 pub(crate) use clients::CLIENT_NODE_ID;
 use encryption::WarningThrottle;
 use incoming::IncomingConnections;
 use outgoing::OutgoingConnections;
 use socket::BoundListener;
 
+use crate::Role;
 use crate::dial::Dialer;
 use crate::tls::Tls;
 
@@ -107,6 +111,8 @@ const KEPT_BUFFER_BYTES_MAX: usize = 4 << 20;
 
 /// Carries messages over TCP. It listens as soon as it is created.
 ///
+/// On an address beyond loopback, a host starts only with `tls`, or with [`insecure`](Self::insecure).
+///
 /// ```
 /// use raft_actor::transport::Transport;
 /// use raft_transport::Tcp;
@@ -125,6 +131,8 @@ pub struct Tcp {
     counters: Arc<TcpCounters>,
     dialer: Dialer,
     tls: Option<Tls>,
+    is_insecure: bool,
+    listed_roles: Option<ListedRoles>,
     monitor: Option<LinkMonitor>,
 }
 
@@ -137,12 +145,19 @@ impl Tcp {
         let listener = std::net::TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         let local = listener.local_addr()?;
-        let counters = Arc::new(TcpCounters::new());
-        let listener = BoundListener::new(listener);
-        let options = TcpOptions::default();
-        let dialer = Dialer::of_system();
-        let seeds = Vec::new();
-        Ok(Self { listener, local, advertised: None, seeds, options, counters, dialer, tls: None, monitor: None })
+        Ok(Self {
+            listener: BoundListener::new(listener),
+            local,
+            advertised: None,
+            seeds: Vec::new(),
+            options: TcpOptions::default(),
+            counters: Arc::new(TcpCounters::new()),
+            dialer: Dialer::of_system(),
+            tls: None,
+            is_insecure: false,
+            listed_roles: None,
+            monitor: None,
+        })
     }
 
     /// Sets the address that others use, if it differs from the one listened on. That is the case with address
@@ -159,6 +174,22 @@ impl Tcp {
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Allows an address beyond loopback without TLS, or with `TlsMode::Prefer`. Every program that reaches the port can then read
+    /// and change all data and the members. This call turns no TLS off.
+    #[must_use]
+    pub fn insecure(mut self) -> Self {
+        self.is_insecure = true;
+        self
+    }
+
+    /// Limits the clients whose certificates have no role of their own, or a higher one. `role_of` gets the names in a certificate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn listed_roles(mut self, role_of: impl Fn(&[String]) -> Option<Role> + Send + Sync + 'static) -> Self {
+        self.listed_roles = Some(ListedRoles(Arc::new(role_of)));
         self
     }
 
@@ -209,21 +240,26 @@ impl Tcp {
         }
     }
 
-    /// Warns if other machines can reach this port without a certificate.
-    fn warn_of_unauthenticated_port(&self) {
-        if !self.local.ip().is_loopback() && !self.tls.as_ref().is_some_and(Tls::is_required) {
-            tracing::warn!(
-                "every program that can connect to {} can read and change all data and the members of the cluster, because \
-                 this port accepts connections without TLS. Use certificates (docs/operate/SECURITY.md), or keep the port on a \
-                 network that you trust",
-                self.local
-            );
+    /// Fails if other machines could use this port without a certificate, unless the program has asked for that.
+    fn check_protection(&self) -> Result<(), String> {
+        let is_protected =
+            self.local.ip().to_canonical().is_loopback() || self.tls.as_ref().is_some_and(Tls::is_required);
+        if is_protected || self.is_insecure {
+            return Ok(());
         }
+        Err(format!(
+            "every program that reaches {} could read and change all data and the members. To protect it, run raftctl secret > \
+             cluster.secret, copy that file to all nodes, and call .tls(Tls::from_secret(\"cluster.secret\")?) on Tcp, with the \
+             feature tls. On a network that you trust, and with TlsMode::Prefer while a running cluster changes to TLS, call \
+             .insecure()",
+            self.local
+        ))
     }
 }
 
 impl Transport for Tcp {
     fn start(self: Box<Self>, mut hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
+        self.check_protection().map_err(|refusal| io::Error::new(io::ErrorKind::InvalidInput, refusal))?;
         hello.address = self.announced_address(&hello);
         if let Some(Err(problem)) = self.tls.as_ref().map(|tls| tls.use_for_node(&hello.cluster, hello.node)) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, problem));
@@ -233,7 +269,6 @@ impl Transport for Tcp {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, limit));
         }
         self.warn_of_port_mismatch(&hello.address);
-        self.warn_of_unauthenticated_port();
         let credit_bytes = usize::try_from(self.options.credit_bytes).unwrap_or(usize::MAX);
         let clients_credit = Arc::new(Semaphore::new(credit_bytes.min(Semaphore::MAX_PERMITS)));
         let frame_bytes_max = usize::try_from(self.options.frame_bytes_max).unwrap_or(usize::MAX / 2);
@@ -255,6 +290,7 @@ impl Transport for Tcp {
             dialer: self.dialer,
             port,
             tls: self.tls,
+            listed_roles: self.listed_roles,
             monitor: self.monitor,
             tls_warnings: RefCell::default(),
             search: Notify::new(),
@@ -327,6 +363,7 @@ struct TransportState {
     /// [`Greeting`](handshake::Greeting).
     port: Option<u16>,
     tls: Option<Tls>,
+    listed_roles: Option<ListedRoles>,
     tls_warnings: RefCell<WarningThrottle>,
     /// Notified when there is a reason to ask for the members again: a peer is at none of its addresses, or a host of
     /// another cluster has connected, which may be at the address of a seed.

@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 
+use crate::Role;
 use crate::tcp::TcpCounterKind;
 
 #[derive(Debug, Clone)]
@@ -71,6 +72,14 @@ impl TlsStream {
     }
 
     pub(crate) fn check_is_client(&self, _: &str) -> Result<(), IdentityMismatch> {
+        match *self {}
+    }
+
+    pub(crate) fn role(&self, _: &str) -> Option<Role> {
+        match *self {}
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
         match *self {}
     }
 

@@ -19,7 +19,7 @@ use super::handshake_errors::TlsProblem;
 use super::pem_files::{PemFile, crypto_provider};
 use super::validity::Validity;
 use super::verifier::NodeVerifier;
-use super::{TlsError, server, stream};
+use super::{Secret, TlsError, server, stream};
 
 /// The paths of the three TLS files of a node or client.
 #[derive(Debug, Clone)]
@@ -53,6 +53,8 @@ pub(super) enum CertificateUse {
 pub(super) struct LoadedTls {
     /// The files of the CAs, of the certificate and of the key, to notice when they change.
     contents: [PemFile; 3],
+    /// The secret from which they were issued, if they are no files.
+    pub(super) secret: Option<Secret>,
     pub(super) server: Arc<ServerConfig>,
     pub(super) client: Arc<ClientConfig>,
     /// The certificate and its key.
@@ -110,16 +112,7 @@ impl TlsFiles {
         if (loaded.ca_expires_at..before.ca_expires_at).contains(&SystemTime::now()) {
             return Err(loaded.unusable(format!("its CA in {} has expired", self.ca.display())));
         }
-        let own = &loaded.certified.cert[0];
-        let between = &loaded.certified.cert[1..];
-        // All holders may get a new CA at the same time, so this is no reason to refuse it.
-        if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
-            tracing::warn!("the new certificate has a new CA; others refuse it until they have {}", self.ca.display());
-        }
-        if loaded.contents[0] != before.contents[0] {
-            let count = loaded.contents[0].certificates()?.len();
-            tracing::info!("the number of trusted CAs in {} is now {count}", self.ca.display());
-        }
+        loaded.log_change_of_cas(before)?;
         Ok(Some(loaded))
     }
 
@@ -129,7 +122,7 @@ impl TlsFiles {
 }
 
 impl LoadedTls {
-    fn new(contents: [PemFile; 3]) -> Result<Self, TlsError> {
+    pub(super) fn new(contents: [PemFile; 3]) -> Result<Self, TlsError> {
         let [ca, certificate, key] = &contents;
         let refused = |error: Error| match TlsProblem::from_rustls(&error) {
             TlsProblem::ForeignCa => TlsError::OtherCa { certificate: certificate.path().into(), ca: ca.path().into() },
@@ -162,7 +155,36 @@ impl LoadedTls {
         let ca_expires_at = issuer_expiry(&cas, &certified.cert).unwrap_or(validity.expires_at);
         let configs = server_and_client_configs(&provider, roots, Arc::clone(&clients), Arc::clone(&certified));
         let (server, client) = configs.map(|(server, client)| (Arc::new(server), Arc::new(client))).map_err(refused)?;
-        Ok(Self { contents, server, client, certified, clients, names, validity, ca_expires_at, refused_as_server })
+        let secret = None;
+        Ok(Self {
+            contents,
+            secret,
+            server,
+            client,
+            certified,
+            clients,
+            names,
+            validity,
+            ca_expires_at,
+            refused_as_server,
+        })
+    }
+
+    /// Logs how the trusted CAs differ from those `before`.
+    pub(super) fn log_change_of_cas(&self, before: &Self) -> Result<(), TlsError> {
+        let ca = &self.contents[0];
+        let path = ca.path().display();
+        let own = &self.certified.cert[0];
+        let between = &self.certified.cert[1..];
+        // All holders may get a new CA at the same time, so this is no reason to refuse it.
+        if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
+            tracing::warn!("the new certificate has a new CA; others refuse it until they have {path}");
+        }
+        if *ca != before.contents[0] {
+            let count = ca.certificates()?.len();
+            tracing::info!("the number of trusted CAs in {path} is now {count}");
+        }
+        Ok(())
     }
 
     /// Fails unless other nodes would accept this certificate as that of `node`, apart from its dates.

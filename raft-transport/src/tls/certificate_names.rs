@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use raft_actor::NodeId;
 
+use crate::Role;
+
 /// The beginning of every name. These URIs have no host, so RFC 5280 allows any text after it.
 const SCHEME: &str = "raft:";
 
@@ -14,6 +16,7 @@ const SCHEME: &str = "raft:";
 /// |---|---|
 /// | `raft:demo/node/3` | node 3 of the cluster `demo` |
 /// | `raft:demo/client/billing` | a client of the cluster `demo` |
+/// | `raft:demo/read/billing` | such a client, with the [role](Role) `read`; likewise for the other roles |
 /// | `raft:node/3`, `raft:client/billing` | the same in every cluster that trusts the CA |
 ///
 /// In the names of clusters and clients, everything except letters, digits, `-`, `.`, `_` and `~` is written as the
@@ -36,7 +39,11 @@ pub struct CertificateName {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum CertificateHolder {
     Node(NodeId),
-    Client(String),
+    /// The role is part of the path, so that a node that knows no roles refuses the name.
+    Client {
+        name: String,
+        role: Option<Role>,
+    },
 }
 
 /// The error for a text that is not the name of a node or client.
@@ -52,7 +59,29 @@ impl CertificateName {
 
     /// Returns the name of a client.
     pub fn client(cluster: impl Into<String>, client: impl Into<String>) -> Self {
-        Self { cluster: Some(cluster.into()), holder: CertificateHolder::Client(client.into()) }
+        Self { cluster: Some(cluster.into()), holder: CertificateHolder::Client { name: client.into(), role: None } }
+    }
+
+    /// Returns the name of a client of every cluster that trusts the CA.
+    pub fn client_of_any_cluster(client: impl Into<String>) -> Self {
+        Self { cluster: None, holder: CertificateHolder::Client { name: client.into(), role: None } }
+    }
+
+    /// Gives a client a role, which holds on the Raft port and on HTTP. The name of a node stays as it is.
+    #[must_use]
+    pub fn with_role(mut self, new: Role) -> Self {
+        if let CertificateHolder::Client { role, .. } = &mut self.holder {
+            *role = Some(new);
+        }
+        self
+    }
+
+    /// Returns the role that this name gives its holder in a cluster, if any.
+    pub fn role(&self, cluster: &str) -> Option<Role> {
+        match self.holder {
+            CertificateHolder::Client { role, .. } if self.is_in_cluster(cluster) => role,
+            CertificateHolder::Client { .. } | CertificateHolder::Node(_) => None,
+        }
     }
 
     /// Returns whether the holder is this node.
@@ -78,7 +107,9 @@ impl fmt::Display for CertificateName {
         }
         match &self.holder {
             CertificateHolder::Node(node) => write!(f, "node/{node}"),
-            CertificateHolder::Client(client) => write!(f, "client/{}", percent_encode(client)),
+            CertificateHolder::Client { name, role } => {
+                write!(f, "{}/{}", role.map_or("client", Role::keyword), percent_encode(name))
+            }
         }
     }
 }
@@ -94,8 +125,11 @@ impl FromStr for CertificateName {
         };
         let holder = match kind {
             "node" => CertificateHolder::Node(id.parse::<u64>().map_err(|_| NameError)?.into()),
-            "client" => CertificateHolder::Client(percent_decode(id)?),
-            _ => return Err(NameError),
+            "client" => CertificateHolder::Client { name: percent_decode(id)?, role: None },
+            role => {
+                let role = role.parse().map_err(|_| NameError)?;
+                CertificateHolder::Client { name: percent_decode(id)?, role: Some(role) }
+            }
         };
         Ok(Self { cluster: cluster.map(percent_decode).transpose()?, holder })
     }
@@ -148,6 +182,17 @@ mod tests {
         let client = name("raft:demo/client/3");
         assert!(client.is_client("demo") && third.is_client("demo") && !client.is_client("other"));
         assert!(!client.is_node("demo", 3.into()), "a client is no node");
+    }
+
+    #[test]
+    fn role_holds_only_in_its_cluster() {
+        let reader = CertificateName::client("demo", "prometheus").with_role(Role::Read);
+        assert_eq!("raft:demo/read/prometheus".parse(), Ok(reader.clone()));
+        assert_eq!([reader.role("demo"), reader.role("other")], [Some(Role::Read), None]);
+        let operator = CertificateName::client_of_any_cluster("ada").with_role(Role::Administer);
+        assert_eq!(operator.to_string(), "raft:administer/ada");
+        assert_eq!(operator.role("other"), Some(Role::Administer));
+        assert_eq!(CertificateName::node("demo", 1).with_role(Role::Read).role("demo"), None);
     }
 
     #[test]

@@ -57,6 +57,22 @@ pub enum TlsError {
         /// The cause, and what to do.
         reason: String,
     },
+    /// The file of a secret has no usable keys, or is not private.
+    #[error("the secret in {path} cannot be used: {reason}")]
+    #[non_exhaustive]
+    UnusableSecret {
+        /// The file with the secret.
+        path: PathBuf,
+        /// The cause, and what to do.
+        reason: String,
+    },
+    /// A key or a certificate cannot be created.
+    #[error("cannot create a certificate: {reason}")]
+    #[non_exhaustive]
+    NotIssued {
+        /// The cause.
+        reason: String,
+    },
     /// Others would refuse the certificate.
     #[error("the certificate in {certificate} cannot be used: {reason}")]
     Unusable {

@@ -10,6 +10,8 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `secret` | the secret of a cluster, which issues certificates |
+//! | `source` | whether a certificate comes from files or from a secret |
 //! | `certificate_names` | the names in certificates |
 //! | `pem_files` | reads certificates and keys |
 //! | `certificate_files` | verifies them as others will |
@@ -40,8 +42,10 @@ mod error_text;
 mod handshake_errors;
 mod pem_files;
 mod renewal;
+mod secret;
 mod server;
 mod server_certificate;
+mod source;
 mod stream;
 mod validity;
 mod verifier;
@@ -51,6 +55,7 @@ pub use error::TlsError;
 pub use error_text::describe_error;
 pub use handshake_errors::TlsProblem;
 pub use pem_files::PemFile;
+pub use secret::{IssuedCertificate, Secret};
 pub use server::names_of;
 pub use server_certificate::ServerCertificate;
 pub(crate) use stream::{Session, TlsReadHalf, TlsStream};
@@ -58,6 +63,7 @@ pub(crate) use stream::{Session, TlsReadHalf, TlsStream};
 pub use tokio_rustls::rustls;
 
 use certificate_files::{CertificateUse, LoadedTls, TlsFiles};
+use source::TlsSource;
 
 /// How long the connection stays open after a failed TLS handshake, so that the other side can read the reason.
 const LINGER_MAX: Duration = Duration::from_secs(1);
@@ -86,7 +92,7 @@ pub enum TlsMode {
 /// use raft_transport::tls::Tls;
 ///
 /// # fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let tls = Tls::from_files("certs/ca.pem", "certs/node-1.pem", "certs/node-1.key")?;
+/// let tls = Tls::from_secret("shop.secret")?;
 /// let transport = Tcp::bind("0.0.0.0:7101")?.tls(tls);
 /// # Ok(())
 /// # }
@@ -98,13 +104,22 @@ pub struct Tls {
 }
 
 struct TlsState {
-    files: TlsFiles,
+    source: TlsSource,
     loaded: Mutex<Arc<LoadedTls>>,
     /// What the certificate is used for so far. Locked during a reload, so that reloads happen one after the other.
     uses: Mutex<Vec<CertificateUse>>,
 }
 
 impl Tls {
+    /// Loads the [secret](Secret) of a cluster, and issues a certificate from it in memory. That is a certificate of the node whose
+    /// transport gets it, or else of a client that may do everything. It never expires.
+    ///
+    /// # Errors
+    /// If the file cannot be read, has no secret, or is open to all users of the machine.
+    pub fn from_secret(path: impl Into<PathBuf>) -> Result<Self, TlsError> {
+        Self::load(TlsSource::Secret(path.into()))
+    }
+
     /// Loads a certificate. All files are in PEM format.
     ///
     /// `ca` contains the certificates of the CAs to trust, `certificate` that of this side, followed by those between it
@@ -119,9 +134,12 @@ impl Tls {
         certificate: impl Into<PathBuf>,
         key: impl Into<PathBuf>,
     ) -> Result<Self, TlsError> {
-        let files = TlsFiles { ca: ca.into(), certificate: certificate.into(), key: key.into() };
-        let loaded = Mutex::new(Arc::new(files.load()?));
-        Ok(Self { shared: Arc::new(TlsState { files, loaded, uses: Mutex::default() }), mode: TlsMode::default() })
+        Self::load(TlsSource::Files(TlsFiles { ca: ca.into(), certificate: certificate.into(), key: key.into() }))
+    }
+
+    fn load(source: TlsSource) -> Result<Self, TlsError> {
+        let loaded = Mutex::new(Arc::new(source.load()?));
+        Ok(Self { shared: Arc::new(TlsState { source, loaded, uses: Mutex::default() }), mode: TlsMode::default() })
     }
 
     /// Sets which connections to use. The default is [`TlsMode::Require`].
@@ -138,9 +156,9 @@ impl Tls {
     pub fn reload(&self) -> Result<bool, TlsError> {
         let uses = self.shared.uses.lock().unwrap_or_else(PoisonError::into_inner);
         let before = self.loaded();
-        let Some(loaded) = self.shared.files.reload_if_changed(&before, &uses)? else { return Ok(false) };
+        let Some(loaded) = self.shared.source.reload_if_changed(&before, &uses)? else { return Ok(false) };
         if uses.contains(&CertificateUse::Server) {
-            server::warn_of_lost_hosts(&self.shared.files.certificate, &before.certified, &loaded.certified);
+            server::warn_of_lost_hosts(self.shared.source.certificate_path(), &before.certified, &loaded.certified);
         }
         *self.shared.loaded.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         Ok(true)
@@ -175,14 +193,27 @@ impl Tls {
     /// # Errors
     /// If the certificate lacks the node's name, or may not be used by a server.
     pub fn use_for_node(&self, cluster: &str, node: NodeId) -> Result<(), TlsError> {
-        self.loaded().check_as_node(cluster, node)?;
-        self.record_use(CertificateUse::Node { cluster: cluster.to_owned(), node });
-        Ok(())
+        let loaded = self.loaded();
+        if loaded.secret.is_none() {
+            loaded.check_as_node(cluster, node)?;
+        }
+        self.add_name(CertificateUse::Node { cluster: cluster.to_owned(), node })
     }
 
     /// Lets a reload require a certificate for this cluster.
     pub(crate) fn use_for_client(&self, cluster: &str) {
         self.record_use(CertificateUse::Client { cluster: cluster.to_owned() });
+    }
+
+    /// Records a use that needs a name in the certificate. The holder of a secret issues itself a certificate with that name.
+    fn add_name(&self, used: CertificateUse) -> Result<(), TlsError> {
+        self.record_use(used);
+        let uses = self.shared.uses.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(secret) = self.loaded().secret.clone() {
+            *self.shared.loaded.lock().unwrap_or_else(PoisonError::into_inner) =
+                Arc::new(source::issue(secret, &uses)?);
+        }
+        Ok(())
     }
 
     fn record_use(&self, used: CertificateUse) {
@@ -221,6 +252,6 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").field("files", &self.shared.files).field("mode", &self.mode).finish_non_exhaustive()
+        f.debug_struct("Tls").field("source", &self.shared.source).field("mode", &self.mode).finish_non_exhaustive()
     }
 }

@@ -38,7 +38,7 @@ impl PemFile {
     /// The parser skips a section in silence unless its first line begins with the dashes. So this removes what may
     /// stand before them: a byte order mark, indentation, and the end of a file that had no last line break. PEM is ASCII,
     /// so dropping all other bytes also decodes UTF-16.
-    fn from_bytes(path: &Path, bytes: &[u8]) -> Self {
+    pub(super) fn from_bytes(path: &Path, bytes: &[u8]) -> Self {
         let ascii: String = bytes.iter().filter(|byte| (1..128).contains(*byte)).copied().map(char::from).collect();
         let ascii = ascii.replace("----------BEGIN", "-----\n-----BEGIN");
         let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());

@@ -71,11 +71,11 @@ impl Renewable for Tls {
     }
 
     fn certificate(&self) -> (&Path, Validity) {
-        (&self.shared.files.certificate, self.loaded().validity)
+        (self.shared.source.certificate_path(), self.loaded().validity)
     }
 
     fn ca(&self) -> Option<(&Path, SystemTime)> {
-        Some((&self.shared.files.ca, self.ca_expires_at()))
+        Some((self.shared.source.ca_path(), self.ca_expires_at()))
     }
 }
 

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, Serv
 use super::certificate_files::{CertificateUse, names_in};
 use super::certificate_names::CertificateName;
 use super::pem_files::crypto_provider;
-use super::{Tls, TlsError};
+use super::{Secret, ServerCertificate, Tls, TlsError};
 
 /// Maximum number of host names in a warning.
 const LOGGED_HOSTS_MAX: usize = 20;
@@ -27,14 +27,26 @@ impl Tls {
     /// Clients may present a certificate of a trusted CA, or none. [`names_of`] returns their names.
     pub fn server_config(&self) -> ServerConfig {
         self.record_use(CertificateUse::Server);
-        let current = Arc::new(CurrentTlsCredentials(self.clone()));
+        let current = Arc::new(CurrentTlsCredentials { tls: self.clone(), public: None, hints: Vec::new() });
+        server_config(Arc::clone(&current) as _, current)
+    }
+
+    /// Like [`server_config`](Self::server_config), but only clients that ask for [`Secret::NODE_HOST`] get this certificate. All
+    /// others, such as browsers, get `public`.
+    pub fn server_config_beside(&self, public: ServerCertificate) -> ServerConfig {
+        self.record_use(CertificateUse::Server);
+        let hints = self.loaded().clients.root_hint_subjects().to_vec();
+        let current = Arc::new(CurrentTlsCredentials { tls: self.clone(), public: Some(public), hints });
         server_config(Arc::clone(&current) as _, current)
     }
 
     /// Lets a reload refuse a certificate that does not name this host or IP address, if the one in use does. With
-    /// `0.0.0.0` or `::`, that holds for all hosts and addresses that the certificate in use names.
+    /// `0.0.0.0` or `::`, that holds for all hosts and addresses that the certificate in use names. The holder of a secret
+    /// adds the host to its certificate.
     pub fn keep_host(&self, host: &str) {
-        parse_host(host).into_iter().for_each(|host| self.record_use(CertificateUse::Host(host)));
+        if let Some(Err(error)) = parse_host(host).map(|host| self.add_name(CertificateUse::Host(host))) {
+            tracing::error!("the certificate does not name {host}: {error}");
+        }
     }
 }
 
@@ -121,17 +133,26 @@ pub fn names_of(certificate: &CertificateDer<'_>) -> Vec<CertificateName> {
 
 /// The certificate and the CAs that are in use at the time of a connection.
 #[derive(Debug)]
-struct CurrentTlsCredentials(Tls);
+struct CurrentTlsCredentials {
+    tls: Tls,
+    /// The certificate for the clients that do not ask for a node.
+    public: Option<ServerCertificate>,
+    /// The CAs that clients are told to be trusted. Without any, a browser offers its user all of their certificates.
+    hints: Vec<DistinguishedName>,
+}
 
 impl CurrentTlsCredentials {
     fn client_verifier(&self) -> Arc<dyn ClientCertVerifier> {
-        Arc::clone(&self.0.loaded().clients)
+        Arc::clone(&self.tls.loaded().clients)
     }
 }
 
 impl ResolvesServerCert for CurrentTlsCredentials {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.0.loaded().certified))
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        match &self.public {
+            Some(public) if hello.server_name() != Some(Secret::NODE_HOST) => public.resolve(hello),
+            Some(_) | None => Some(Arc::clone(&self.tls.loaded().certified)),
+        }
     }
 }
 
@@ -140,10 +161,9 @@ impl ClientCertVerifier for CurrentTlsCredentials {
         false
     }
 
-    /// Gives clients no hint which CAs are trusted, because these may change. Clients then choose their certificate
-    /// themselves.
+    /// The hints are empty unless browsers come, because the CAs may change. Clients then choose their certificate themselves.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        &self.hints
     }
 
     fn verify_client_cert(

@@ -18,6 +18,7 @@ use tokio_rustls::rustls::Connection;
 use super::certificate_files::names_in;
 use super::certificate_names::CertificateName;
 use super::handshake_errors::{IdentityMismatch, TlsProblem};
+use crate::Role;
 
 /// Size of the buffer for one read from the socket. The library alone would read 4 KiB at a time.
 const READ_BUFFER_BYTES: usize = 16 << 10;
@@ -56,6 +57,16 @@ impl TlsStream {
             return Ok(());
         }
         Err(IdentityMismatch { names: format_names(&self.names), claimed: format!("a client of cluster {cluster:?}") })
+    }
+
+    /// Returns the role that the other side's certificate names.
+    pub(crate) fn role(&self, cluster: &str) -> Option<Role> {
+        self.names.iter().filter_map(|name| name.role(cluster)).reduce(Role::limited_to)
+    }
+
+    /// Returns the names in the other side's certificate.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.names.iter().map(ToString::to_string).collect()
     }
 
     /// Splits the connection into a half for the task that reads it, and one that any thread can write to after it has

@@ -74,6 +74,8 @@ pub struct Process {
     pub threads: Option<u16>,
     /// Whether a limit on the size of its files makes the writes of the process fail, instead of killing it.
     pub survives_file_size_limit: bool,
+    /// Whether a node gets `--insecure`, so that the test needs no credential. By default, a server of the current build does.
+    pub is_insecure: bool,
     dir: PathBuf,
     output: PathBuf,
     child: Option<Child>,
@@ -85,7 +87,18 @@ impl Process {
         let dir = dir.to_owned();
         let output = dir.join(format!("{name}.txt"));
         let variables = BTreeMap::new();
-        Self { program, args, variables, threads: None, survives_file_size_limit: false, dir, output, child: None }
+        let is_insecure = program.has_thread_option;
+        Self {
+            program,
+            args,
+            variables,
+            is_insecure,
+            threads: None,
+            survives_file_size_limit: false,
+            dir,
+            output,
+            child: None,
+        }
     }
 
     /// Replaces the value of an option for the next start, or adds the option.
@@ -127,6 +140,10 @@ impl Process {
         let threads = env::var(THREADS_VARIABLE).ok().or(self.threads.map(|threads| threads.to_string()));
         let mut args = self.args.clone();
         args.extend(threads.filter(|_| self.program.has_thread_option).map(|count| format!("--host-threads={count}")));
+        let is_node = args.first().is_some_and(|word| word == "node" || word == "dev" || word.starts_with("--"));
+        if self.is_insecure && is_node && !args.iter().any(|word| word == "--insecure" || word == "--secret") {
+            args.push("--insecure".to_owned());
+        }
         match self.program.test {
             Some(test) => command.args(["--exact", test, "--nocapture"]).env(ARGS_VARIABLE, args.join("\n")),
             None => command.args(args),

@@ -1,52 +1,13 @@
 //! The access list: the tokens and certificates that may use the HTTP interface.
 
-use std::collections::{HashMap, HashSet};
-use std::fmt;
+use std::collections::HashMap;
 use std::str::FromStr;
 
+use raft_transport::Role;
 use sha2::{Digest, Sha256};
 
 /// The SHA-256 of an empty text.
 const HASH_OF_NOTHING: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-
-/// The permissions of an HTTP client. Each role includes the ones before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Role {
-    /// Read keys, the status, the metrics and the events.
-    Read,
-    /// Also change keys.
-    Write,
-    /// Also change the members, move the leadership, make backups, and everything else.
-    Administer,
-}
-
-impl Role {
-    const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Administer];
-
-    fn keyword(self) -> &'static str {
-        match self {
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::Administer => "administer",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.keyword())
-    }
-}
-
-impl FromStr for Role {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|role| role.keyword() == text);
-        // The message must not repeat the text, because it may be a token.
-        found.ok_or_else(|| "expected a role; there are read, write and administer".to_owned())
-    }
-}
 
 /// A person or program that holds a token or certificate for the HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,16 +58,16 @@ impl AccessList {
         self.entries.is_empty()
     }
 
-    /// Returns this list without the tokens and certificates that `text` has only in comments.
-    pub(super) fn without_commented_out(&self, text: &str) -> Self {
-        let credentials = |in_comments: bool| -> HashSet<Credential> {
-            let lines = lines(text).filter(|line| line.starts_with('#') == in_comments);
-            lines.flat_map(str::split_whitespace).filter_map(|word| parse_credential(word).ok()).collect()
-        };
-        let revoked = credentials(true);
-        let kept = credentials(false);
-        let entries = self.entries.iter().filter(|(proof, _)| !revoked.contains(proof) || kept.contains(proof));
-        Self { entries: entries.map(|(proof, holder)| (proof.clone(), holder.clone())).collect() }
+    /// Returns this list with only the rights that the valid lines of `text` still give.
+    pub(super) fn confirmed_by(&self, text: &str) -> Self {
+        let mut entries = HashMap::<Credential, CredentialHolder>::new();
+        for (proof, stated) in lines(text).filter_map(|line| parse_entry(line).ok()) {
+            if let Some(known) = self.entries.get(&proof) {
+                let kept = entries.entry(proof).or_insert_with(|| known.clone());
+                kept.role = kept.role.limited_to(stated.role);
+            }
+        }
+        Self { entries }
     }
 
     /// Returns the names of those whose token or certificate `newer` does not have.
@@ -176,7 +137,7 @@ fn hides_an_entry(line: &str) -> bool {
 
 fn parse_entry(line: &str) -> Result<(Credential, CredentialHolder), String> {
     let mut words = line.split_whitespace();
-    let role = words.next().unwrap_or_default().parse();
+    let role = words.next().unwrap_or_default().parse::<Role>();
     let role =
         role.map_err(|why| format!("{why}. A line is ROLE sha256:HASH NAME, as raftctl token --tokens adds it"))?;
     let proof = parse_credential(words.next().unwrap_or_default())?;
@@ -235,7 +196,6 @@ mod tests {
         let ada = list.holder_of_certificate(&names).expect("she is listed");
         assert_eq!((ada.name.as_str(), ada.role), ("Ada Lovelace", Role::Administer));
         assert_eq!(list.holder_of_certificate(&names[..1]), None);
-        assert!(Role::Read < Role::Write && Role::Write < Role::Administer);
     }
 
     #[test]
@@ -247,8 +207,16 @@ mod tests {
             assert_eq!([name("ada"), name("bob")], [Some("ada"), Some("bob")], "{end:?}");
             let broken = [&ada, &format!("\u{feff}# {bob}"), "wrong"].join(end);
             assert_eq!(broken.parse::<AccessList>().expect_err("a wrong line").line, 3);
-            assert_eq!(list.holders_missing_in(&list.without_commented_out(&broken)).collect::<Vec<_>>(), ["bob"]);
+            assert_eq!(list.holders_missing_in(&list.confirmed_by(&broken)).collect::<Vec<_>>(), ["bob"]);
         }
+    }
+
+    #[test]
+    fn text_with_a_mistake_takes_rights_away_and_gives_none() {
+        let lines = [AccessList::line(Role::Read, "w-token", "shop"), AccessList::line(Role::Read, "new", "eve")];
+        let list = list().confirmed_by(&format!("{}\nwrong\n", lines.join("\n")));
+        let role = |token: &str| list.holder_of_token(token).map(|holder| holder.role);
+        assert_eq!([role("r-token"), role("w-token"), role("new")], [None, Some(Role::Read), None]);
     }
 
     #[test]
@@ -301,7 +269,7 @@ mod tests {
             ("write sha256:12 shop".to_owned(), "64 hexadecimal digits"),
             (good.replacen("sha256:", "sha256:+", 1), "64 hexadecimal digits"),
             (AccessList::line(Role::Write, "", "shop"), "of an empty token"),
-            (good.replace("write", "admin"), "read, write and administer"),
+            (good.replace("write", "admin"), "read, backup, write and administer"),
             (good.replace(" shop", ""), "the name is missing"),
             (good.replace("shop", "bob"), "bob has the same token or certificate as shop"),
         ] {

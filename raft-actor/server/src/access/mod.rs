@@ -1,7 +1,7 @@
 //! Access control for the HTTP interface of a node. `--tokens` names the file that lists the clients and their roles.
 //!
 //! The module `list` parses the token file, and finds the holder of a token. This module keeps the access list up to
-//! date while the node runs. The module `http` says which role a request needs.
+//! date while the node runs. The module `rules` adds the other credentials, and `http` says which role a request needs.
 
 use std::convert::Infallible;
 use std::io;
@@ -12,19 +12,22 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::options::AccessOptions;
+use crate::input::text_files::{read_text_file, read_text_file_lossy};
 
 mod list;
+mod rules;
 
 pub(crate) use list::CredentialHolder;
-pub use list::{AccessList, AccessListError, Role};
+pub use list::{AccessList, AccessListError};
+pub use raft_transport::Role;
+pub(crate) use rules::AccessRules;
 
 /// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Maximum number of revoked holders that one reload names, so that it does not push other lines out of the log.
 const LOGGED_NAMES_MAX: usize = 100;
 
-/// Why the token file cannot be used.
+/// Why the token file or the local secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AccessError {
@@ -43,6 +46,15 @@ pub enum AccessError {
         path: PathBuf,
         /// The number of the invalid line, and why it is not valid.
         source: AccessListError,
+    },
+    /// The secret that protects the routes for operators by default cannot be created or read.
+    #[error(
+        "{reason}. Or protect the routes for operators with --secret or --tokens; docs/operate/SECURITY.md says more"
+    )]
+    #[non_exhaustive]
+    LocalSecret {
+        /// The cause, and what to do.
+        reason: String,
     },
     /// The token file has no entry.
     #[error(
@@ -79,7 +91,7 @@ impl ReloadableAccessList {
     /// # Errors
     /// If the token file cannot be read, has an invalid line, or has no entry.
     pub(crate) fn open(path: &Path) -> Result<Self, AccessError> {
-        let text = read_token_file(path)?;
+        let text = read_text_file(path).map_err(|source| unreadable(path, source))?;
         let list = Arc::new(parse_access_list(path, &text)?);
         if list.is_empty() {
             return Err(AccessError::Empty { path: path.to_owned() });
@@ -91,6 +103,11 @@ impl ReloadableAccessList {
     /// Returns the current access list.
     pub(crate) fn list(&self) -> Arc<AccessList> {
         Arc::clone(&self.list.borrow())
+    }
+
+    /// Returns the role that the list gives to a certificate with these names.
+    pub(crate) fn role_of_certificate(&self, names: &[String]) -> Option<Role> {
+        self.list.borrow().holder_of_certificate(names).map(|holder| holder.role)
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
@@ -111,7 +128,8 @@ impl ReloadableAccessList {
     /// Reads the token file again. If it cannot be used, keeps the old access list and logs a warning.
     pub(super) fn reload(&self) {
         let mut present = self.lock_last_read();
-        let read = read_token_file(&self.path);
+        // A byte that is no UTF-8 must not keep a token alive.
+        let read = read_text_file_lossy(&self.path).map_err(|source| unreadable(&self.path, source));
         let path = self.path.display();
         let kept = "The list that was read before stays in force, with all its tokens";
         let warning = match read {
@@ -130,10 +148,10 @@ impl ReloadableAccessList {
                 }
                 // A mistake in another line must not keep a token alive.
                 Err(error) => {
-                    self.replace(self.list().without_commented_out(&text));
+                    self.replace(self.list().confirmed_by(&text));
                     present.text.clear();
                     Some(format!(
-                        "{error}. The list that was read before stays in force, but for what is commented out"
+                        "{error}. Until that is corrected, no token is added, and only those with a valid line stay in force"
                     ))
                 }
             },
@@ -163,18 +181,8 @@ impl ReloadableAccessList {
     }
 }
 
-impl AccessOptions {
-    /// Reads the file with the tokens, if there is one.
-    ///
-    /// # Errors
-    /// If the token file cannot be read, has an invalid line, or has no entry.
-    pub(crate) fn load_access_list(&self) -> Result<Option<Arc<ReloadableAccessList>>, AccessError> {
-        self.tokens.as_deref().map(|path| ReloadableAccessList::open(path).map(Arc::new)).transpose()
-    }
-}
-
-fn read_token_file(path: &Path) -> Result<String, AccessError> {
-    crate::input::read_text_file(path).map_err(|source| AccessError::Unreadable { path: path.to_owned(), source })
+fn unreadable(path: &Path, source: io::Error) -> AccessError {
+    AccessError::Unreadable { path: path.to_owned(), source }
 }
 
 fn parse_access_list(path: &Path, text: &str) -> Result<AccessList, AccessError> {
@@ -217,7 +225,7 @@ mod tests {
         let works = |token: &str| guard.list().holder_of_token(token).is_some();
         assert!(works("old"));
 
-        write("read old ada");
+        write(&format!("read old ada\n{}", AccessList::line(Role::Read, "old", "ada")));
         guard.reload();
         assert!(
             works("old") && guard.lock_last_read().warning.as_ref().is_some_and(|warning| warning.contains("line 1"))
@@ -233,13 +241,15 @@ mod tests {
         assert!(works("new"));
 
         let line = AccessList::line(Role::Read, "new", "ada");
-        for revoked in [format!("# {line}"), format!("#{line}\nread")] {
+        for revoked in
+            [format!("# {line}").into_bytes(), format!("#{line}\nread").into(), b"read".into(), b"# M\xfcller".into()]
+        {
             write(&format!("\u{feff}{line}"));
             guard.reload();
             assert!(works("new"));
-            write(&revoked);
+            fs::write(&path, &revoked).expect("a temporary directory");
             guard.reload();
-            assert!(!works("new"), "{revoked}");
+            assert!(!works("new"), "{revoked:?}");
         }
     }
 }

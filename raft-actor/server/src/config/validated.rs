@@ -108,7 +108,7 @@ impl ValidatedConfig {
         }
         let checked = match &command {
             Command::Dev(dev) => dev.check(),
-            Command::Node(node) if has_tls_mode && node.tls.files() == Ok(None) => {
+            Command::Node(node) if has_tls_mode && node.tls.files() == Ok(None) && !node.tls.is_on() => {
                 Err(OptionsError::TlsModeWithoutFiles)
             }
             Command::Node(node) => node.check(),

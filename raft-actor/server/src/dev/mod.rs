@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use super::access::ReloadableAccessList;
+use super::access::AccessRules;
 use super::application::Application;
 use super::browsers::HttpPeer;
 use super::certificates::Certificates;
@@ -32,6 +32,7 @@ use crate::output::{LineSender, Output};
 
 pub(crate) mod fresh_start;
 mod one_state;
+mod page_link;
 mod problems;
 mod switch;
 
@@ -43,13 +44,13 @@ const HOLD_REQUESTS_MAX: Duration = Duration::from_secs(15);
 const COMPARISON_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Checks the data directories, and loads the files that the options name.
-fn load_files(application: &Application, options: &Dev) -> Result<Option<Arc<ReloadableAccessList>>, Failure> {
+fn load_files(application: &Application, options: &Dev) -> Result<Arc<AccessRules>, Failure> {
     let program = application.record();
     (1..=options.nodes).try_for_each(|id| program.check_owns(&options.data_dir.join(id.to_string())))?;
     if !options.is_fresh {
         check_node_count(&options.data_dir, options.nodes)?;
     }
-    Ok(options.access.load_access_list()?)
+    Ok(Arc::new(AccessRules::load(&options.access, DEV_CLUSTER, false)?.with_page_token()))
 }
 
 /// Checks what [`run`] does before the nodes read their logs.
@@ -68,7 +69,7 @@ fn app_address(id: u64, options: &Dev) -> Option<SocketAddr> {
 
 /// Runs the nodes until the process is asked to stop.
 pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option<LineSender>) -> Result<(), Failure> {
-    let guard = load_files(&application, &options)?;
+    let access = load_files(&application, &options)?;
     let signals = prepare_process()?.stopping_with_terminal();
     let out = Output::stdout();
     let report = StatusPrinter::new(&out, options.json);
@@ -98,8 +99,14 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
         let port =
             app_address(id, &options).map(|app| listen(app, "--app-base").map(ApplicationPort::new)).transpose()?;
         let data_dir = options.data_dir.join(id.to_string());
-        let place =
-            NodePlace { id, data_dir, access: guard.clone(), port, replace_after: None, founding: Arc::default() };
+        let place = NodePlace {
+            id,
+            data_dir,
+            access: Arc::clone(&access),
+            port,
+            replace_after: None,
+            founding: Arc::default(),
+        };
         let host_names = HostNames::of_urls(options.readers.allowed_origins.clone());
         let certificates = Certificates::default();
         let of_host = Arc::clone(&application);
@@ -136,10 +143,10 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
             open_ports::of_program_port(format_args!("each node's port from {first} on (--app-base)"))
         );
     }
-    report.print_hint(&example_commands(&application, &options));
+    report.print_hint(&example_commands(&application, &options, &access));
     let slots = Vec::from_iter(nodes.iter().map(|node| Arc::clone(&node.slot)));
     let http_options = options.host.http(application.host_context(options.nodes));
-    let serving = Serving::new(&application, nodes, log, guard, http_options, signals)?;
+    let serving = Serving::new(&application, nodes, log, access, http_options, signals)?;
     let (compared, is_compared) = oneshot::channel();
     // The task ends when this set is dropped.
     let mut background = JoinSet::new();
@@ -180,16 +187,16 @@ async fn hold_requests(slots: &[Arc<NodeSlot>], is_compared: oneshot::Receiver<(
 }
 
 /// Returns example commands for a first-time user.
-fn example_commands(application: &Application, options: &Dev) -> String {
+fn example_commands(application: &Application, options: &Dev, access: &AccessRules) -> String {
     let members = options.members();
     let [first, last] = [members[0], members[members.len() - 1]]
         .map(|(id, _, http)| app_address(id, options).unwrap_or(http).to_string());
     let requests: String =
         (application.program.example)(&first, &last).lines().map(|line| format!("  {line}\n")).collect();
     let heading = if requests.is_empty() { "" } else { "Try this in another terminal:\n" };
-    let page = members[0].2;
+    let page = page_link::page_link(access, members[0].2);
     format!(
-        "\n{heading}{requests}Open http://{page} in a browser to watch the nodes, and to stop some. Ctrl-C ends them all.\n"
+        "\n{heading}{requests}Open {page} in a browser to watch the nodes, and to stop some. Ctrl-C ends them all.\n"
     )
 }
 

@@ -10,16 +10,19 @@ use actix_web::http::header::{
 };
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use futures_util::future::LocalBoxFuture;
+use raft_actor::internal::local_secret::token_in;
+use raft_actor::internal::web::is_from_loopback;
 use raft_actor::web::PageOptions;
 
-use super::paths::{EmbeddedAt, for_each_reading, operator_path};
+use super::paths::{for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
-use crate::access::{AccessList, CredentialHolder, ReloadableAccessList, Role};
+use crate::access::{AccessRules, Role};
 use crate::application::{Application, Roles};
-use crate::https::CertificateNames;
+use crate::https::Encrypted;
+use crate::open_ports::is_loopback;
 
-/// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/` need the role `administer`,
-/// including those to paths that are added later.
+/// Paths below `/raft/` that the role `read` may fetch. All other requests below `/raft/`, except backups, need the role
+/// `administer`, including those to paths that are added later.
 const SHOWN: [&str; 9] = [
     "/raft/groups",
     "/raft/status",
@@ -41,23 +44,24 @@ fn required_role(request: &HttpRequest, of_application: Option<&Roles>) -> Optio
         (None, None) => Some(if is_read && !opens_socket(request) { Role::Read } else { Role::Write }),
         (Some("/" | "/health/live" | "/health/ready"), _) if is_read => None,
         (Some(path), _) if is_read && SHOWN.contains(&path) => Some(Role::Read),
+        (Some("/raft/backup" | "/raft/backup/salvage"), _) if is_read => Some(Role::Backup),
         (Some(_), _) => Some(Role::Administer),
     }
 }
 
-/// Returns whether a request opens a WebSocket of an embedded node. That counts as a change, because the client can send commands
-/// through it. On the routes of a `Server` that is not embedded, the rules of `GET` apply.
+/// Returns whether a request opens a WebSocket. That counts as a change, because the client can send commands through it.
 pub(super) fn opens_socket(request: &HttpRequest) -> bool {
-    request.app_data::<EmbeddedAt>().is_some() && request.headers().get_all(UPGRADE).any(|protocol| protocol != "h2c")
+    request.headers().get_all(UPGRADE).any(|protocol| protocol != "h2c")
 }
 
 /// Returns the highest role that the application asks for any reading of the request. The handler of `GET` also answers `HEAD`.
 fn highest_role(request: &HttpRequest, roles: &Roles) -> Option<Role> {
     let mut highest = None;
+    let mut add = |role: Option<Role>| highest = highest.into_iter().chain(role).reduce(Role::extended_by);
     for_each_reading(request, |path| {
-        highest = highest.max(roles(request.method().as_str(), path));
+        add(roles(request.method().as_str(), path));
         if request.method() == Method::HEAD {
-            highest = highest.max(roles("GET", path));
+            add(roles("GET", path));
         }
     });
     highest
@@ -67,13 +71,13 @@ fn role_of(request: &HttpRequest) -> Option<Role> {
     required_role(request, request.app_data::<Arc<Application>>().and_then(|application| application.roles.as_deref()))
 }
 
-/// Returns an error response if the node has an access list and the sender lacks the role that the request needs. Also
+/// Returns an error response if the sender lacks the role that the request needs. Also
 /// answers CORS preflight requests, in which a browser asks whether a page may send a token.
 pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> {
-    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
+    let rules = rules_for(request.request())?;
     let mut answer = match cors_preflight_response(request) {
         Some(answer) => answer,
-        None => refusal_response(request, &authorize(guard, request.request()).err()?),
+        None => refusal_response(request, &authorize(rules, request.request()).err()?),
     };
     if let Some(origin) = allowed_origin(request) {
         // Without this CORS header, a page that another node serves could not read the error response.
@@ -83,46 +87,64 @@ pub(super) fn denial_response(request: &ServiceRequest) -> Option<HttpResponse> 
     Some(answer)
 }
 
-fn authorize(guard: &ReloadableAccessList, request: &HttpRequest) -> Result<(), InvalidRequest> {
+/// Returns whether a route is protected without `--tokens` too, and takes no credential that has crossed a network in clear text.
+fn is_private(request: &HttpRequest) -> bool {
+    let has_private_routes =
+        || request.app_data::<Arc<Application>>().is_some_and(|application| application.has_private_routes);
+    operator_path(request).is_some() || (!is_loopback(request.app_config().local_addr()) && has_private_routes())
+}
+
+/// Returns the node's rules, if they cover this request.
+fn rules_for(request: &HttpRequest) -> Option<&AccessRules> {
+    let rules = request.app_data::<Arc<AccessRules>>()?;
+    (rules.tokens.is_some() || is_private(request)).then_some(rules)
+}
+
+fn authorize(rules: &AccessRules, request: &HttpRequest) -> Result<(), InvalidRequest> {
     let Some(needed) = role_of(request) else { return Ok(()) };
-    let path = request.match_info().as_str();
-    let list = guard.list();
-    let holder = holder_with_role(&list, bearer_token(request), request.conn_data(), needed)?;
-    if needed == Role::Administer {
-        tracing::info!("{} sends {} {path}", holder.name, request.method());
+    // The link of `dev` also lets people stop the nodes on the page.
+    let is_game = operator_path(request) == Some("/raft/chaos") && rules.is_page_token(bearer_token(request));
+    check_sender(rules, request, if is_game { Role::Read } else { needed }, is_private(request))
+}
+
+fn check_sender(
+    rules: &AccessRules,
+    request: &HttpRequest,
+    needed: Role,
+    is_private: bool,
+) -> Result<(), InvalidRequest> {
+    let is_exposed = is_private && request.conn_data::<Encrypted>().is_none() && !is_from_loopback(request);
+    if is_exposed && !rules.is_insecure {
+        return Err(InvalidRequest::NeedsTls);
+    }
+    let holder = rules.holder_with_role(bearer_token(request), request.conn_data(), needed);
+    let holder = if rules.is_insecure && rules.tokens.is_none() { holder.ok() } else { Some(holder?) };
+    if is_exposed || holder.is_none() {
+        rules.count_insecure_request();
+    }
+    if let (Some(holder), Role::Administer | Role::Backup) = (holder, needed) {
+        tracing::info!("{} sends {} {}", holder.name, request.method(), request.match_info().as_str());
     }
     Ok(())
 }
 
-pub(crate) fn holder_with_role<'a>(
-    list: &'a AccessList,
-    token: Option<&str>,
-    certificate: Option<&CertificateNames>,
-    needed: Role,
-) -> Result<&'a CredentialHolder, InvalidRequest> {
-    let holder = match (token, certificate) {
-        (Some(token), _) => list.holder_of_token(token).ok_or(InvalidRequest::UnknownToken)?,
-        (None, Some(CertificateNames(names))) => list
-            .holder_of_certificate(names)
-            .ok_or_else(|| InvalidRequest::UnknownCertificate { names: names.join(", ") })?,
-        (None, None) => return Err(InvalidRequest::NoToken),
-    };
-    if holder.role < needed {
-        return Err(InvalidRequest::RoleTooLow { name: holder.name.clone(), has: holder.role, needed });
-    }
-    Ok(holder)
+/// Returns whether a request may use one of the library's routes for operators. The node has checked those below its own scope. But
+/// an application may have added them a second time, among its public routes.
+pub(super) fn is_from_operator(request: &HttpRequest) -> bool {
+    let is_admitted = |rules: &Arc<AccessRules>| check_sender(rules, request, Role::Administer, true).is_ok();
+    operator_path(request).is_some() || request.app_data::<Arc<AccessRules>>().is_some_and(is_admitted)
 }
 
 /// For a request with a long answer, returns a future that is ready when the access list does not allow it any more.
 pub(super) fn revocation(request: &HttpRequest) -> Option<LocalBoxFuture<'static, ()>> {
-    let guard = request.app_data::<Option<Arc<ReloadableAccessList>>>()?.as_ref()?;
+    let rules = request.app_data::<Arc<AccessRules>>()?;
+    let mut changes = rules.tokens.as_ref()?.changes();
     let needed = role_of(request)?;
     let token = bearer_token(request).map(str::to_owned);
     let certificate = request.conn_data().cloned();
-    let guard = Arc::clone(guard);
-    let mut changes = guard.changes();
+    let rules = Arc::clone(rules);
     Some(Box::pin(async move {
-        while holder_with_role(&guard.list(), token.as_deref(), certificate.as_ref(), needed).is_ok() {
+        while rules.holder_with_role(token.as_deref(), certificate.as_ref(), needed).is_ok() {
             changes.changed().await.expect("the list that sends them is held here");
         }
     }))
@@ -132,17 +154,12 @@ fn bearer_token(request: &HttpRequest) -> Option<&str> {
     request.headers().get(AUTHORIZATION).map(|header| token_in(header.as_bytes()))
 }
 
-/// Returns the token in a header of the form `Bearer TOKEN`. That of any other header is empty, so that the request is refused.
-pub(crate) fn token_in(header: &[u8]) -> &str {
-    let (scheme, token) = str::from_utf8(header).ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
-    if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" }
-}
-
 fn refusal_response(request: &ServiceRequest, problem: &InvalidRequest) -> HttpResponse {
     let mut answer = problem.error_response();
     if answer.status() == actix_web::http::StatusCode::UNAUTHORIZED {
         // RFC 6750, 3.1: only a request that had a token is told an error.
-        let error = if *problem == InvalidRequest::UnknownToken { r#", error="invalid_token""# } else { "" };
+        let error =
+            if matches!(problem, InvalidRequest::UnknownToken { .. }) { r#", error="invalid_token""# } else { "" };
         let realm = request.app_data::<Arc<Application>>().map_or("", |application| application.program.name);
         if let Ok(challenge) = HeaderValue::try_from(format!("Bearer realm={realm:?}{error}")) {
             answer.headers_mut().insert(WWW_AUTHENTICATE, challenge);
@@ -152,11 +169,11 @@ fn refusal_response(request: &ServiceRequest, problem: &InvalidRequest) -> HttpR
 }
 
 pub(super) fn has_tokens(request: &ServiceRequest) -> bool {
-    request.app_data::<Option<Arc<ReloadableAccessList>>>().is_some_and(Option::is_some)
+    request.app_data::<Arc<AccessRules>>().is_some_and(|rules| rules.tokens.is_some())
 }
 
 pub(super) fn needs_token(request: &ServiceRequest) -> bool {
-    has_tokens(request) && role_of(request.request()).is_some()
+    rules_for(request.request()).is_some() && role_of(request.request()).is_some()
 }
 
 pub(super) fn is_preflight(request: &ServiceRequest) -> bool {
@@ -192,6 +209,7 @@ mod tests {
     use super::super::middleware;
     use super::super::paths::OnApplicationPort;
     use super::*;
+    use crate::access::{AccessList, ReloadableAccessList};
 
     #[test]
     fn unknown_routes_of_operators_need_administrator() {
@@ -209,7 +227,7 @@ mod tests {
             (Method::GET, "/raft/events/", read),
             (Method::POST, "/raft/chaos", administer),
             (Method::POST, "/raft/membership", administer),
-            (Method::GET, "/raft/backup", administer),
+            (Method::GET, "/raft/backup", Some(Role::Backup)),
             (Method::GET, "/raft/new", administer),
             (Method::POST, "/", administer),
             (Method::GET, "//", read),
@@ -278,10 +296,12 @@ mod tests {
         let path = dir.path().join("tokens");
         let lines = [AccessList::line(Role::Read, "r", "grafana"), AccessList::line(Role::Administer, "a", "ada")];
         std::fs::write(&path, lines.join("\n")).expect("a temporary directory");
-        let guard = Some(Arc::new(ReloadableAccessList::open(&path).expect("a list")));
+        let tokens = Some(Arc::new(ReloadableAccessList::open(&path).expect("a list")));
+        let guard = Arc::new(AccessRules { tokens, ..AccessRules::default() });
         let page = PageOptions::default().node(2, "http://b:8101");
         let app = App::new().app_data(guard).app_data(page).wrap(from_fn(middleware::check_request));
         let app = init_service(app.default_service(web::to(HttpResponse::Ok))).await;
+        let remote = "10.0.0.9:1".parse().expect("an address");
         let bearer = |token: &str| ("authorization", format!("Bearer {token}"));
 
         for (request, status, error) in [
@@ -293,6 +313,13 @@ mod tests {
             (TestRequest::put().uri("/kv/x").insert_header(bearer("r")), 403, "role_missing"),
             (TestRequest::get().uri("/%72aft/backup").insert_header(bearer("r")), 403, "role_missing"),
             (TestRequest::post().uri("/raft/membership").insert_header(bearer("a")), 200, ""),
+            (TestRequest::get().uri("/raft/backup").insert_header(bearer("a")).peer_addr(remote), 401, "needs TLS"),
+            (TestRequest::get().uri("/kv/x").insert_header(bearer("r")).peer_addr(remote), 200, ""),
+            (
+                TestRequest::get().uri("/chat").insert_header(bearer("r")).insert_header((UPGRADE, "websocket")),
+                403,
+                "role_missing",
+            ),
         ] {
             let response = call_service(&app, request.to_request()).await;
             assert_eq!(response.status().as_u16(), status, "{error}");

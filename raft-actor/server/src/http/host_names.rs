@@ -13,6 +13,9 @@ use actix_web::http::header::HOST;
 use super::paths::{PublicPort, operator_path};
 use super::request_errors::InvalidRequest;
 
+/// The name under which clients reach a node with a secret. The internet has no names that end in `.internal`.
+const NAME_IN_CERTIFICATES: &str = "raft.internal";
+
 /// The host names in a node's options.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HostNames {
@@ -42,6 +45,7 @@ impl HostNames {
             || !name.contains('.')
             || name.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok()
             || name.to_ascii_lowercase().ends_with(".localhost")
+            || name == NAME_IN_CERTIFICATES
             || self.names.iter().any(|own| own.eq_ignore_ascii_case(name))
     }
 }

@@ -1,6 +1,7 @@
 //! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the HTTP
 //! port, and the number of log lines that this program has dropped.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use actix_web::{HttpRequest, HttpResponse, Responder};
@@ -9,6 +10,7 @@ use raft_actor::web::Metrics;
 use super::answers::AnswerBudget;
 use super::chaos::NodeSlots;
 use super::paths::EmbeddedAt;
+use crate::access::AccessRules;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;
 use crate::output::LineSender;
@@ -32,6 +34,9 @@ fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
         let help = "Messages to the node's recipients that were dropped, because it was stopped or too many waited.";
         let dropped = slots.own.dropped_messages.load(Ordering::Relaxed);
         metrics.counter("raft_recipient_messages_dropped_total", help, dropped);
+    }
+    if let Some(access) = http.app_data::<Arc<AccessRules>>() {
+        access.add_metrics(&mut metrics);
     }
     if let Some(certificates) = http.app_data::<Certificates>() {
         certificates.add_metrics(&mut metrics);

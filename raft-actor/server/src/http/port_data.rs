@@ -6,7 +6,7 @@ use actix_web::App;
 use actix_web::body::MessageBody;
 use actix_web::dev::{ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::middleware::from_fn;
-use raft_actor::web::PageOptions;
+use raft_actor::web::{AdminAccess, PageOptions};
 
 use super::answers::AnswerBudget;
 use super::chaos::NodeSlots;
@@ -15,7 +15,7 @@ use super::current_node::CurrentNode;
 use super::host_names::HostNames;
 use super::paths::EmbeddedAt;
 use super::{middleware, routes};
-use crate::access::ReloadableAccessList;
+use crate::access::AccessRules;
 use crate::application::Application;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;
@@ -30,7 +30,7 @@ pub(crate) struct PortData {
     pub(crate) page: PageOptions,
     pub(crate) log: Option<LineSender>,
     pub(crate) certificates: Certificates,
-    pub(crate) guard: Option<Arc<ReloadableAccessList>>,
+    pub(crate) access: Arc<AccessRules>,
     pub(crate) host_names: HostNames,
     pub(crate) answers: AnswerBudget,
     pub(crate) stalled: StalledReaders,
@@ -59,7 +59,7 @@ impl PortData {
             page,
             log,
             certificates,
-            guard,
+            access,
             host_names,
             answers,
             stalled,
@@ -67,7 +67,8 @@ impl PortData {
             ..
         } = self.clone();
         let app = App::new().app_data(CurrentNode::from_slot(&slots.own)).app_data(slots).app_data(page).app_data(log);
-        let app = app.app_data(certificates).app_data(guard).app_data(host_names).app_data(answers).app_data(stalled);
+        let app = app.app_data(certificates).app_data(access).app_data(host_names).app_data(answers).app_data(stalled);
+        let app = app.app_data(AdminAccess::custom(super::access::is_from_operator));
         let app = application.embedded_at.clone().map(EmbeddedAt).into_iter().fold(app, App::app_data);
         let app = self.varies_by_origin.then_some(VariesByOrigin).into_iter().fold(app, App::app_data);
         app.app_data(application).wrap(from_fn(middleware::check_request)).configure(|config| match application_port {

@@ -47,11 +47,20 @@ pub(crate) enum InvalidRequest {
     BadAct { detail: String },
     #[error("{detail}")]
     BadLogLevel { detail: String },
-    #[error("this node asks for a token; send it in the header Authorization: Bearer TOKEN")]
-    NoToken,
-    #[error("this node does not know the token; it may have been revoked or replaced, or belong to another cluster")]
-    UnknownToken,
-    #[error("the certificate of this client ({names}) is not in the node's list; add it there, or send a token")]
+    #[error(
+        "this route needs TLS, unless the request comes from the node's own machine. Give raftctl the cluster's secret with \
+         --secret FILE, or connect with HTTPS"
+    )]
+    NeedsTls,
+    #[error("this route needs a credential. {advice}")]
+    NoToken { advice: String },
+    #[error(
+        "this node does not know the token; it may have been revoked or replaced, or belong to another cluster. {advice}"
+    )]
+    UnknownToken { advice: String },
+    #[error(
+        "the certificate of this client ({names}) has no role in this cluster; create one with raftctl cert client --role, add it to the node's --tokens, or send a token"
+    )]
     UnknownCertificate { names: String },
     #[error("{name} may only {has}; this needs a token that may {needed}")]
     RoleTooLow { name: String, has: Role, needed: Role },
@@ -92,8 +101,8 @@ impl InvalidRequest {
             Self::OnlyHandsOver => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Standby),
             Self::BadAct { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadAct),
             Self::BadLogLevel { .. } => (StatusCode::BAD_REQUEST, ErrorCode::BadLogLevel),
-            Self::NoToken => (StatusCode::UNAUTHORIZED, ErrorCode::TokenMissing),
-            Self::UnknownToken => (StatusCode::UNAUTHORIZED, ErrorCode::TokenUnknown),
+            Self::NeedsTls | Self::NoToken { .. } => (StatusCode::UNAUTHORIZED, ErrorCode::TokenMissing),
+            Self::UnknownToken { .. } => (StatusCode::UNAUTHORIZED, ErrorCode::TokenUnknown),
             Self::UnknownCertificate { .. } => (StatusCode::UNAUTHORIZED, ErrorCode::CertificateUnknown),
             Self::RoleTooLow { .. } => (StatusCode::FORBIDDEN, ErrorCode::RoleMissing),
             Self::BodyTooSlow { .. } => (StatusCode::REQUEST_TIMEOUT, ErrorCode::BodyTooSlow),

@@ -61,6 +61,7 @@ pub(crate) fn add_application_port(config: &mut web::ServiceConfig, port: Arc<Ap
 }
 
 /// Adds the page, and all routes below `/raft` and `/health`, to an application whose data contains a `RaftHandle<S>`.
+/// [`AdminAccess`](raft_actor::web::AdminAccess) says who may use them.
 pub fn operator_routes<S: StateMachine>(config: &mut web::ServiceConfig) {
     add_operator_routes(config, OneGroup::of::<S>());
 }

@@ -4,28 +4,28 @@
 //! close a connection whose reader has stopped, or to limit the number of idle ones, which [`Connection`] does.
 
 use std::fmt::Debug;
-use std::future::ready;
 use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
 use actix_http::{HttpService, KeepAlive, Protocol, Request};
 use actix_server::Server;
-use actix_service::{IntoServiceFactory, ServiceFactory, ServiceFactoryExt, boxed, fn_service, map_config};
+use actix_service::{IntoServiceFactory, ServiceFactory, ServiceFactoryExt, map_config};
 use actix_web::body::MessageBody;
 use actix_web::dev::{AppConfig, ServiceResponse};
-use actix_web::rt::net::TcpStream;
 
 use super::connection_limit::ConnectionLimiter;
 use super::http::paths::PublicPort;
 use super::{http_socket, https};
 
+mod acceptor;
 mod app_config;
 mod connection;
 mod idle;
 #[cfg(test)]
 mod tests;
 
+use acceptor::acceptor;
 use connection::Connection;
 pub(crate) use connection::{ConnectionInUse, StalledReaders, is_on_own_server};
 pub(crate) use idle::IdleConnections;
@@ -56,7 +56,6 @@ impl ServerSetup {
 }
 
 /// Returns a server that answers with `app`. It runs when it is polled.
-#[cfg_attr(not(feature = "tls"), allow(clippy::clone_on_copy, reason = "the settings for TLS are not `Copy`"))]
 pub(super) fn http_server<App, Factory, Body>(
     setup: ServerSetup,
     app: impl Fn() -> App + Clone + Send + 'static,
@@ -71,7 +70,7 @@ where
     let ServerSetup { listener, https, stalled, idle, threads, shutdown_timeout, public_port } = setup;
     let server = Server::build().workers(threads).shutdown_timeout(shutdown_timeout.as_secs()).disable_signals();
     let shutdown = server.graceful_shutdown_signal();
-    let config = app_config::of_port(https.is_some(), listener.local_addr()?);
+    let config = app_config::of_port(https::for_all_clients(https.as_ref()).is_some(), listener.local_addr()?);
     let server = server.listen("http", listener, move || {
         let shutdown = shutdown.clone();
         let config = config.clone();
@@ -101,26 +100,4 @@ where
         acceptor(https.clone(), stalled.clone(), idle.clone()).map(with_protocol).and_then(http.map_err(drop))
     })?;
     Ok(server.run())
-}
-
-/// Returns the service that makes a [`Connection`] of a socket, with the handshake of TLS if there is one.
-fn acceptor(
-    https: Option<https::Config>,
-    stalled: StalledReaders,
-    idle: IdleConnections,
-) -> boxed::BoxServiceFactory<(), TcpStream, Connection, (), ()> {
-    match https {
-        None => {
-            boxed::factory(fn_service(move |socket: TcpStream| ready(Ok(Connection::new(socket, &stalled, &idle)))))
-        }
-        #[cfg(feature = "tls")]
-        Some(mut config) => {
-            config.alpn_protocols = vec![b"http/1.1".to_vec()];
-            let handshake = actix_tls::accept::rustls_0_23::Acceptor::new(config);
-            let handshake = ServiceFactoryExt::<TcpStream>::map_err(handshake, drop);
-            boxed::factory(handshake.map(move |stream| Connection::new(stream, &stalled, &idle)))
-        }
-        #[cfg(not(feature = "tls"))]
-        Some(never) => match never {},
-    }
 }

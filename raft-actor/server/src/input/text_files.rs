@@ -9,12 +9,22 @@ const FILE_BYTES_MAX: usize = 16 << 20;
 
 /// Reads a file in UTF-8, with or without a byte order mark, or in UTF-16 with one, as PowerShell writes it.
 pub fn read_text_file(path: &Path) -> io::Result<String> {
+    decode(&read_bytes(path)?).ok_or_else(|| io::Error::other("it is not text in UTF-8; save it in that encoding"))
+}
+
+/// Like [`read_text_file`], but replaces the bytes that are no text.
+pub(crate) fn read_text_file_lossy(path: &Path) -> io::Result<String> {
+    let bytes = read_bytes(path)?;
+    Ok(decode(&bytes).unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it has more than 16 MiB"));
     }
-    decode(&bytes).ok_or_else(|| io::Error::other("it is not text in UTF-8; save it in that encoding"))
+    Ok(bytes)
 }
 
 fn decode(bytes: &[u8]) -> Option<String> {

@@ -62,10 +62,34 @@ pub enum OptionsError {
     },
     /// `--tls-mode` asks for TLS, and the node has no certificate.
     #[error(
-        "--tls-mode needs --tls-ca, --tls-cert and --tls-key, and nothing would be encrypted without them; raftctl cert \
+        "--tls-mode needs --secret, or --tls-ca, --tls-cert and --tls-key, and nothing would be encrypted without them; raftctl cert \
          creates the files"
     )]
     TlsModeWithoutFiles,
+    /// The node has both a secret and files for TLS.
+    #[error("--secret takes the place of --tls-ca, --tls-cert and --tls-key; give the node only one of the two")]
+    SecretAndTlsFiles,
+    /// The value of `--secret` is a key, and no path.
+    #[error("--secret takes the path of the file with the secret, and not its text")]
+    SecretAsText,
+    /// A port is open to other machines.
+    #[error(
+        "{option} {address} is beyond loopback, and {reason}. Create one secret, copy it to all nodes, and start each with it:\n  \
+         raftctl secret > {program}.secret\n  {program} .. --secret {program}.secret\nIf the cluster already runs without TLS, \
+         add --insecure until all nodes have the secret, as docs/operate/SECURITY.md says. On a network that you trust, --insecure \
+         alone leaves the ports open"
+    )]
+    #[non_exhaustive]
+    Unprotected {
+        /// The address of the port.
+        address: SocketAddr,
+        /// The option that gives the address.
+        option: &'static str,
+        /// What the port lacks.
+        reason: &'static str,
+        /// The name of the program.
+        program: String,
+    },
     /// The name of the cluster is empty or too long.
     #[error("--cluster needs a name of 1 to 64 characters")]
     ClusterName,
@@ -81,7 +105,7 @@ pub enum OptionsError {
     },
     /// HTTPS needs a certificate and its key.
     #[error(
-        "HTTPS needs a certificate: give the node those for TLS (--tls-ca, --tls-cert and --tls-key), or others with \
+        "HTTPS needs a certificate: give the node --secret, those for TLS (--tls-ca, --tls-cert and --tls-key), or others with \
          --https-cert and --https-key"
     )]
     HttpsFiles,

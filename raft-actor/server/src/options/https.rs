@@ -10,8 +10,8 @@ use super::tls::Tls;
 /// The certificate for HTTPS.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Https {
-    /// Serve HTTPS in place of HTTP, with the certificate for the other nodes (--tls-cert). Clients can then show a
-    /// certificate of --tls-ca in place of a token
+    /// Serve HTTPS in place of HTTP, with the certificate for the other nodes (--tls-cert or --secret). Clients can
+    /// then show a certificate of the same CA in place of a token
     #[arg(long)]
     pub(crate) https: bool,
     /// Serve HTTPS with this certificate, followed by those between it and its CA. Browsers know the CA of public ones. A
@@ -34,6 +34,10 @@ pub(crate) enum HttpsFiles<'a> {
 }
 
 impl Https {
+    pub(crate) fn is_on(&self) -> bool {
+        self.https || self.https_cert.is_some()
+    }
+
     /// Returns the files to use, or `None` for plain HTTP.
     ///
     /// # Errors
@@ -42,7 +46,7 @@ impl Https {
         match (&self.https_cert, &self.https_key) {
             (Some(certificate), Some(key)) => Ok(Some(HttpsFiles::Own([certificate, key]))),
             (Some(_), None) | (None, Some(_)) => Err(OptionsError::HttpsFiles),
-            (None, None) if self.https && tls.files()?.is_none() => Err(OptionsError::HttpsFiles),
+            (None, None) if self.https && !tls.is_on() => Err(OptionsError::HttpsFiles),
             (None, None) => Ok(self.https.then_some(HttpsFiles::OfNode)),
         }
     }

@@ -14,11 +14,11 @@ pub(crate) struct JoinOptions {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', num_args = 0.., value_parser = parse_node_address)]
     pub(crate) join: Option<Vec<String>>,
     /// Add nodes that wait with --join, without an operator: each becomes a voter when it has caught up. The leader's option
-    /// counts, so give it to all members. Everybody who reaches --listen can then join: keep others out
+    /// counts, so give it to all members. Every node that --listen admits can then join
     #[arg(long)]
     pub(crate) auto: bool,
     /// Let a node that waits with --join take the place of a voter that has been gone for this time, for example 30m.
-    /// Like --auto, give it to all members, and keep others out
+    /// Like --auto, give it to all members
     #[arg(long, value_name = "TIME", value_parser = replace_after)]
     pub(crate) replace_after: Option<Duration>,
 }

@@ -9,6 +9,10 @@ use super::error::OptionsError;
 /// The files for TLS between the nodes.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Tls {
+    /// The secret of the cluster, which raftctl secret prints. It encrypts the connections between the nodes, keeps others out, and
+    /// protects the routes for operators. A changed file is used within a minute, without a restart
+    #[arg(id = "raft-secret", long = "secret", value_name = "FILE")]
+    pub(crate) secret: Option<PathBuf>,
     /// Encrypt the connections between the nodes, and accept only nodes and clients with a certificate of this CA. Needs
     /// --tls-cert and --tls-key; raftctl cert creates all three files
     #[arg(long, value_name = "FILE")]
@@ -19,7 +23,7 @@ pub(crate) struct Tls {
     /// Private key of this node
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_key: Option<PathBuf>,
-    /// Which connections to use, with a certificate
+    /// Which connections to use, with a secret or a certificate
     #[arg(long, value_name = "MODE", default_value = "require")]
     pub(crate) tls_mode: TlsMode,
 }
@@ -35,14 +39,23 @@ pub(crate) enum TlsMode {
 }
 
 impl Tls {
+    pub(crate) fn is_on(&self) -> bool {
+        self.secret.is_some() || self.tls_cert.is_some()
+    }
+
     /// Returns the files: those of the CA, of the certificate and of the key. Returns `None` without TLS.
     ///
     /// # Errors
-    /// If only some of the three TLS files are given.
+    /// If only some of the three TLS files are given, or a secret too.
     pub(crate) fn files(&self) -> Result<Option<[&PathBuf; 3]>, OptionsError> {
+        // The error for a missing file would put the key into the log.
+        if self.secret.as_ref().is_some_and(|path| path.to_string_lossy().contains("PRIVATE KEY")) {
+            return Err(OptionsError::SecretAsText);
+        }
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
-            (Some(ca), Some(certificate), Some(key)) => Ok(Some([ca, certificate, key])),
             (None, None, None) => Ok(None),
+            _ if self.secret.is_some() => Err(OptionsError::SecretAndTlsFiles),
+            (Some(ca), Some(certificate), Some(key)) => Ok(Some([ca, certificate, key])),
             (None, _, _) => Err(OptionsError::TlsFiles { missing: "--tls-ca" }),
             (_, None, _) => Err(OptionsError::TlsFiles { missing: "--tls-cert" }),
             (_, _, None) => Err(OptionsError::TlsFiles { missing: "--tls-key" }),
