@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use raft_actor::StateMachine;
+use raft_actor::internal::local_secret::{LocalRights, LocalSecret};
 use raft_transport::RemoteClient;
 use raft_transport::client::ClientOptions;
 use tempfile::TempDir;
@@ -255,7 +256,9 @@ fn fetch_status(http: &str) -> Option<serde_json::Value> {
 }
 
 pub(super) fn fetch_json(http: &str, path: &str) -> Option<serde_json::Value> {
-    let body = ureq::get(format!("http://{http}{path}")).call().ok()?.into_body().read_to_vec().ok()?;
+    let token = LocalSecret::open().and_then(|secret| secret.token(LocalRights::Administer)).ok()?;
+    let request = ureq::get(format!("http://{http}{path}")).header("Authorization", format!("Bearer {token}"));
+    let body = request.call().ok()?.into_body().read_to_vec().ok()?;
     serde_json::from_slice(&body).ok()
 }
 

@@ -95,6 +95,6 @@ fn client_certificate_replaces_token_over_https() {
         ask(&["--ca", &ca, "--cert", &certificate, "--key", &key]).status.success().then_some(())
     });
     let refused = |more: &[&str]| String::from_utf8_lossy(&ask(more).stderr).into_owned();
-    assert!(refused(&["--ca", &ca]).contains("asks for a token"), "{}", refused(&["--ca", &ca]));
+    assert!(refused(&["--ca", &ca]).contains("needs a credential"), "{}", refused(&["--ca", &ca]));
     assert!(refused(&[]).contains("does not answer"), "it does not trust our CA: {}", refused(&[]));
 }

@@ -173,7 +173,10 @@ fn events_end_if_a_program_stops_its_server_before_its_node() {
     let mut cluster = ProcessCluster::new(Program::plain(example_path("web_service")), kv::ELECTION_TIMEOUT_MS);
     cluster.add_command(&format!("1 {} {}", cluster.ports.http(0), cluster.ports.raft(0)));
     let mut cluster = cluster.elected();
-    let mut events = PendingResponse::get(&cluster.clients[0], "/raft/events");
+    let token = raft_test_clusters::local_bearer();
+    let request =
+        format!("GET /raft/events HTTP/1.1\r\nHost: node\r\nAuthorization: {token}\r\nConnection: close\r\n\r\n");
+    let mut events = PendingResponse::send(&cluster.clients[0], &request);
     let first = events.read_response("status");
     cluster.terminate(0);
     assert!((first + &events.answer()).ends_with("\r\n0\r\n\r\n"), "the server has cut the connection at its timeout");

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use actix_web::{App, HttpServer};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::web::{PageOptions, host_routes, page};
+use raft_actor::web::{AdminAccess, PageOptions, host_routes, page};
 use raft_actor::{ApplyContext, Digest, GroupOptions, RaftClient, RaftHandle, RaftHost, StateMachine};
 use raft_test_clusters::{Client, eventually};
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,12 @@ async fn start() -> (Vec<Client>, Vec<RaftHandle<Faulty>>) {
         }
         let options = options.clone();
         let app = move || {
-            App::new().app_data(host.clone()).app_data(options.clone()).configure(host_routes).route("/", page())
+            App::new()
+                .app_data(host.clone())
+                .app_data(options.clone())
+                .app_data(AdminAccess::insecure())
+                .configure(host_routes)
+                .route("/", page())
         };
         tokio::spawn(HttpServer::new(app).workers(1).disable_signals().listen(listener).expect("a port").run());
     }

@@ -111,7 +111,7 @@ struct GreetingAddress {
 /// A host that listens on all interfaces announces no address.
 #[test]
 fn wildcard_listener_is_found_by_source_address() {
-    let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().options(options()), hello(2));
+    let b = Node::start_on(Tcp::bind("0.0.0.0:0").unwrap().insecure().options(options()), hello(2));
     let listener = listen_as_node_7(&b);
     let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!(heard.hello.address, "");
@@ -125,9 +125,19 @@ fn wildcard_listener_is_found_by_source_address() {
 
 #[test]
 fn host_announces_its_configured_address() {
-    let tcp = Tcp::bind("0.0.0.0:0").unwrap().advertise("raft.example:7101").options(options());
+    let tcp = Tcp::bind("0.0.0.0:0").unwrap().insecure().advertise("raft.example:7101").options(options());
     let b = Node::start_on(tcp, hello(2));
     let listener = listen_as_node_7(&b);
     let (_, heard): (u8, GreetingAddress) = RawSocket::accept(&listener).read_header();
     assert_eq!((heard.hello.address.as_str(), heard.port), ("raft.example:7101", None));
+}
+
+#[actix_rt::test]
+async fn host_refuses_an_open_port_beyond_loopback() {
+    use raft_actor::internal::test_counter::Counter;
+
+    let tcp = Tcp::bind("0.0.0.0:0").unwrap();
+    let host = raft_actor::RaftHost::builder().node(1).in_memory().transport(tcp).join();
+    let refusal = host.start(Counter::default()).await.map(drop).unwrap_err().to_string();
+    assert!(refusal.contains("raftctl secret") && refusal.contains("Tls::from_secret"), "{refusal}");
 }

@@ -4,6 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use raft_actor::internal::local_secret::{LocalRights, LocalSecret};
 use serde_json::Value;
 use ureq::Agent;
 use ureq::http::Request;
@@ -90,7 +91,7 @@ impl Client {
         self.send_with(method, path, body, &[])
     }
 
-    /// Like [`send`](Self::send), with headers.
+    /// Like [`send`](Self::send), with headers. A node that asks for the local secret gets it.
     pub fn send_with(
         &self,
         method: &str,
@@ -105,6 +106,10 @@ impl Client {
         let request = request.body(body.to_vec()).expect("a valid request");
         let mut response = self.agent.run(request)?;
         let text = response.body_mut().read_to_string().map_err(|_| NoResponse::Unknown)?;
+        let has_token = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+        if response.status() == 401 && text.contains("local secret") && !has_token {
+            return self.send_with(method, path, body, &[headers, &[("Authorization", &local_bearer())]].concat());
+        }
         Ok(Response { status: response.status().as_u16(), text })
     }
 
@@ -141,6 +146,12 @@ impl Client {
         assert_eq!(answer.status, 200, "the status is always answered: {answer:?}");
         Ok(answer.json())
     }
+}
+
+/// Returns the value of the header `Authorization` with this user's local secret.
+pub fn local_bearer() -> String {
+    let token = LocalSecret::open().and_then(|secret| secret.token(LocalRights::Administer));
+    format!("Bearer {}", token.expect("a home directory"))
 }
 
 /// A request that has been sent. Its response is read later.

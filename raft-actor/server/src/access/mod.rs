@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::input::text_files::{read_text_file, read_text_file_lossy};
+use crate::input::{read_text_file, read_text_file_lossy};
 
 mod list;
 mod rules;

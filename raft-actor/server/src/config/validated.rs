@@ -111,6 +111,7 @@ impl ValidatedConfig {
             Command::Node(node) if has_tls_mode && node.tls.files() == Ok(None) && !node.tls.is_on() => {
                 Err(OptionsError::TlsModeWithoutFiles)
             }
+            Command::Node(node) if node.tls.lacks_secret_file() => Err(OptionsError::NoSecretFile),
             Command::Node(node) => node.check(),
         };
         checked.map_err(|error| {

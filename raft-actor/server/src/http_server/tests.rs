@@ -1,9 +1,11 @@
 //! Tests the deadlines for readers and for idle connections with a real socket, and with a stream in memory.
 
+use std::future::ready;
 use std::io::{ErrorKind, Read, Write};
 use std::sync::{Arc, Mutex};
 
 use actix_web::middleware::from_fn;
+use actix_web::rt::net::TcpStream;
 use actix_web::web::{self, Bytes};
 use actix_web::{App, HttpResponse};
 use futures_util::{FutureExt, StreamExt, stream};

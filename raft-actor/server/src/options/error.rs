@@ -62,16 +62,19 @@ pub enum OptionsError {
     },
     /// `--tls-mode` asks for TLS, and the node has no certificate.
     #[error(
-        "--tls-mode needs --secret, or --tls-ca, --tls-cert and --tls-key, and nothing would be encrypted without them; raftctl cert \
+        "--tls-mode needs --tls-ca, --tls-cert and --tls-key, or --secret, and nothing would be encrypted without them; raftctl cert \
          creates the files"
     )]
     TlsModeWithoutFiles,
     /// The node has both a secret and files for TLS.
     #[error("--secret takes the place of --tls-ca, --tls-cert and --tls-key; give the node only one of the two")]
     SecretAndTlsFiles,
-    /// The value of `--secret` is a key, and no path.
-    #[error("--secret takes the path of the file with the secret, and not its text")]
-    SecretAsText,
+    /// The value of `--secret` is no path of a file. The message does not repeat it, because it may be a secret itself.
+    #[error(
+        "--secret names no file. It takes the path of a file that raftctl secret has written, and not the secret itself. If the \
+         program uses this name for something else, rename that"
+    )]
+    NoSecretFile,
     /// A port is open to other machines.
     #[error(
         "{option} {address} is beyond loopback, and {reason}. Create one secret, copy it to all nodes, and start each with it:\n  \

@@ -1,7 +1,8 @@
 //! What happens if an option of the application has the name of an option of the node.
 //!
-//! An option whose clap id is its name with the prefix, such as `raft-key-ttl`, then takes that id as its name. The other options
-//! identify, connect or protect a node. A script that gave one of them to the application would do harm, so the program is refused.
+//! An option whose clap id is its name with the prefix, such as `raft-key-ttl`, then takes that id as its name. A node without such
+//! an option is safe, or refuses to start. But a script that gave one of the others to the application would do harm, so the
+//! program is refused.
 
 use clap::{Arg, Command};
 

@@ -1,5 +1,6 @@
 //! TLS between the nodes.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -43,15 +44,17 @@ impl Tls {
         self.secret.is_some() || self.tls_cert.is_some()
     }
 
+    pub(crate) fn lacks_secret_file(&self) -> bool {
+        let is_missing =
+            |path: &PathBuf| path.metadata().is_err_and(|error| error.kind() != ErrorKind::PermissionDenied);
+        self.secret.as_ref().is_some_and(is_missing)
+    }
+
     /// Returns the files: those of the CA, of the certificate and of the key. Returns `None` without TLS.
     ///
     /// # Errors
     /// If only some of the three TLS files are given, or a secret too.
     pub(crate) fn files(&self) -> Result<Option<[&PathBuf; 3]>, OptionsError> {
-        // The error for a missing file would put the key into the log.
-        if self.secret.as_ref().is_some_and(|path| path.to_string_lossy().contains("PRIVATE KEY")) {
-            return Err(OptionsError::SecretAsText);
-        }
         match (&self.tls_ca, &self.tls_cert, &self.tls_key) {
             (None, None, None) => Ok(None),
             _ if self.secret.is_some() => Err(OptionsError::SecretAndTlsFiles),

@@ -3,6 +3,7 @@
 mod advice;
 mod backups;
 mod both_servers;
+mod defaults;
 mod embedded;
 mod embedded_mains;
 mod embedded_middleware;
