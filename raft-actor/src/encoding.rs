@@ -53,6 +53,7 @@ use reader::Reader;
 pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, hash_value, split_nested};
 pub(crate) use stream::{check, is_undecodable, read_state, write_state};
 use tokens::{Dialect, Tokens};
+use unwritten::UnwrittenField;
 use writer::{EncodingForm, LossyConstructs, Writable, write, write_stream};
 
 use crate::contained_panics::contain_panic;
@@ -199,7 +200,50 @@ pub(crate) fn is_encoded_size_at_most(value: &dyn Writable, bytes_max: usize) ->
     written.is_ok() && !notes.is_too_deep
 }
 
-/// Appends an encoded command or query to `out`. It takes the value, because dropping a deeply nested one also needs a
+/// Why a command must not enter the log.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CommandError {
+    #[error(transparent)]
+    Unencodable(encode::Error),
+    /// The command was encoded, but without the values of this field.
+    #[error(transparent)]
+    Unwritten(Box<UnwrittenField>),
+}
+
+/// Like [`encode_request`], for a command that is not in the log yet.
+///
+/// # Errors
+/// Also if the command has a field that is [never written](unwritten).
+pub(crate) fn encode_command<T: Serialize + DeserializeOwned + Send>(
+    command: T,
+    out: &mut Vec<u8>,
+) -> Result<(), CommandError> {
+    let begin = out.len();
+    unwritten::clear_doubt();
+    let is_encoded = try_encode(&command, ReadBackPolicy::None, SHALLOW, out).is_ok();
+    if is_encoded && !unwritten::has_doubt() {
+        Ok(())
+    } else {
+        finish_doubtful_command(command, is_encoded, begin, out)
+    }
+}
+
+#[inline(never)] // Most commands never get here.
+fn finish_doubtful_command<T: Serialize + DeserializeOwned + Send>(
+    command: T,
+    is_encoded: bool,
+    begin: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), CommandError> {
+    let checked = unwritten::check(&command);
+    if !is_encoded {
+        out.truncate(begin);
+        encode_request(command, out).map_err(CommandError::Unencodable)?;
+    }
+    checked.map_err(CommandError::Unwritten)
+}
+
+/// Appends an encoded query, or another value that has to be decoded again, to `out`. It takes the value, because dropping a deeply nested one also needs a
 /// large stack.
 ///
 /// # Errors

@@ -121,8 +121,9 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 
 /// Implements [`StateMachine`] for a state that handles [typed messages](crate::messages).
 ///
-/// The [attributes](crate::attributes) expand to this macro, and cannot forget a field: **timers that are not listed never fire**. Unlike
-/// them, it leaves [supervision](crate::HostBuilder::supervised) to the program.
+/// The [attributes](crate::attributes) expand to this macro, and list the fields for you. A state with timers that are not listed does
+/// not start, provided that serde saves it, and that it has no flattened field. Unlike the attributes, this macro leaves
+/// [supervision](crate::HostBuilder::supervised) to the program.
 ///
 /// Every section is optional, but they come in this order:
 ///
@@ -132,6 +133,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 ///     queries { stock: Stock }                     // NAME: TYPE, with impl Answer<TYPE>
 ///     timers { ends, #[since(2)] reminders }       // FIELD, of type Timers<M>, with impl Update<M>
 ///     date_timers { nights }                       // the same for a FIELD of type DateTimers<M>; needs `needs_date_and_random`
+///     unmanaged { drafts }                         // FIELD with timers that are plain data, and never fire
 ///     outboxes { mail: Mail }                      // FIELD: TYPE, for a field of type Outbox<TYPE>
 ///     feeds { sales }                              // FIELD, of type Feed<E>, whose events a maximum age or a purge removes
 ///     frees_space { cancel }                       // NAME of a command that only makes the state smaller
@@ -168,12 +170,26 @@ macro_rules! replicated_actor {
             }
         }
     };
+    (@declaration $state:ty [$declaration:expr] $listed:tt) => { $declaration };
+    (@declaration $state:ty [] [$($listed:ident)*]) => {
+        || {
+            #[allow(unused_imports)]
+            use $crate::attributes::support::Otherwise as _;
+            let _ = |__state: &$state| { $(let _ = &__state.$listed;)* };
+            $crate::attributes::support::declare_listed(
+                ::core::any::type_name::<$state>(),
+                &[$(::core::stringify!($listed)),*],
+                <$crate::attributes::support::Probe<$state>>::TIMER_FIELDS,
+            )
+        }
+    };
     ($state:ty {
         $(@checked($checked:ty, $declaration:expr) @since { $($versions:tt)* } @actors { $($actors:tt)* })?
         $(commands { $($command:ident: $command_type:ty),* $(,)? })?
         $(queries { $($query:ident: $query_type:ty),* $(,)? })?
         $(timers { $($(#[since($since:expr)])? $timers:ident $(: $key:ty)?),* $(,)? })?
         $(date_timers { $($(#[since($dates_since:expr)])? $dates:ident),* $(,)? })?
+        $(unmanaged { $($unmanaged:ident),* $(,)? })?
         $(outboxes { $($outbox:ident: $item:ty),* $(,)? })?
         $(feeds { $($(#[since($feed_since:expr)])? $feed:ident),* $(,)? })?
         $(frees_space { $($freeing:ident),* $(,)? })?
@@ -189,6 +205,7 @@ macro_rules! replicated_actor {
             [$($($outbox: $item,)*)?]
             [$($($feed: [$($feed_since)?],)*)?]
             [$($($freeing)*)?]
+            [$($($unmanaged)*)?]
             [$($($versions)*)?]
             [$($($actors)*)?]
             $($($method)*)?
@@ -203,6 +220,7 @@ macro_rules! replicated_actor {
         [$($outbox:ident: $item:ty,)*]
         [$($feed:ident: [$($feed_since:expr)?],)*]
         [$($freeing:ident)*]
+        [$($unmanaged:ident)*]
         [$($versioned:ident: $version:expr),*]
         [$(($actor:ident: $actor_type:ty, $field:ty, $variant:ident, $stored:literal, { $($impls:tt)* }))*]
         $($method:tt)*
@@ -328,7 +346,9 @@ macro_rules! replicated_actor {
 
                 const HOOKS: $crate::extension::Hooks<Self> = {
                     let mut __hooks = $crate::extension::Hooks::<Self>::DEFAULT;
-                    $(__hooks.declaration = $declaration;)?
+                    __hooks.declaration = $crate::replicated_actor!(
+                        @declaration $state [$($declaration)?] [$($timers)* $($dates)* $($unmanaged)*]
+                    );
                     $(__hooks.schema = $schema;)?
                     if __HAS_ACTORS || !<[u32]>::is_empty(&[$($version),*]) {
                         __hooks.needed_version = Some(|__command| match __command {

@@ -58,7 +58,7 @@ async fn panic_at_a_probe_reaches_no_hook() {
     HOOK_CALLS.store(0, Ordering::Relaxed);
     FAILED_DECODINGS.store(0, Ordering::Relaxed);
     raft.snapshot().await.unwrap();
-    assert_ne!(FAILED_DECODINGS.load(Ordering::Relaxed), 0, "the snapshot was probed");
+    assert_ne!(FAILED_DECODINGS.load(Ordering::Relaxed), 0, "the state was probed");
     assert_eq!(HOOK_CALLS.load(Ordering::Relaxed), 0);
 
     std::panic::catch_unwind(|| panic!("another panic")).unwrap_err();

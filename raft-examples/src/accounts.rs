@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_actor::{ApplyContext, OnDisk, Records, Snapshot, StateMachine, View};
+use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine, View};
 use redb::{Database, Error, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata};
 use redb::{TableDefinition, TransactionError, WriteTransaction};
 use serde::{Deserialize, Serialize};
@@ -121,6 +121,12 @@ impl StateMachine for Accounts {
     fn view(&self) -> Option<View<Self>> {
         let read = self.database.begin_read().ok()?;
         Some(View::new(move |account: String| read_balance(&read, &account).ok()))
+    }
+
+    /// The members compare the bytes of a snapshot, which has the accounts in the order of their names.
+    fn digest(&self) -> Option<Digest> {
+        let frozen = self.freeze();
+        Some(Digest::of_bytes(|out| Self::save(frozen, out)))
     }
 
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {

@@ -92,6 +92,10 @@ impl StateMachine for LargeState {
     fn query(&self, (): ()) -> (u64, u64) {
         (self.mib, self.applied)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 /// Returns the peak memory of this process since the last call, in MiB. Returns `None` if the operating system does not

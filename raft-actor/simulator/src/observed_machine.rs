@@ -299,6 +299,11 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         self.machine.digest()
     }
 
+    /// This wrapper hides the digest of serde. The simulator compares such states itself.
+    fn is_comparable() -> bool {
+        S::is_comparable() && S::loader_of_new_state().is_none()
+    }
+
     fn durable_through(&self) -> Option<LogIndex> {
         self.machine.durable_through()
     }

@@ -117,6 +117,9 @@ pub(crate) struct Functions {
 impl Functions {
     /// Fails if a statement calls one of these functions with arguments that it does not take.
     pub(crate) fn check_arguments(&self, statements: &[Statement]) -> Result<(), String> {
+        if let Some(error) = statements.iter().find_map(Statement::error_of_arguments) {
+            return Err(error);
+        }
         let mut calls = statements.iter().filter_map(Statement::as_call);
         match calls.find(|(name, arguments)| self.by_name.get(name).is_some_and(|function| !function.takes(arguments)))
         {

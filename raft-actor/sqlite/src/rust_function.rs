@@ -84,10 +84,11 @@ impl<A, T, E> Function<A, T, E> {
     where
         A: Serialize + DeserializeOwned + Send,
     {
-        FunctionCall {
-            statement: Statement::call(self.name, nest(arguments).ok(), self.frees_space),
-            result: PhantomData,
+        let arguments = nest(arguments);
+        if let Err(error) = &arguments {
+            tracing::warn!(function = self.name, %error, "a call will be refused because of its arguments");
         }
+        FunctionCall { statement: Statement::call(self.name, arguments, self.frees_space), result: PhantomData }
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use raft_actor::Bytes;
 use raft_actor::internal::nested;
+use raft_actor::internal::remote::BadCommand;
 use rusqlite::types::ValueRef;
 use rusqlite::{Result, ffi};
 use serde::{Deserialize, Serialize};
@@ -97,15 +98,22 @@ impl Statement {
         self
     }
 
-    /// Returns the call of a function. Arguments that could not be encoded are empty.
-    pub(crate) fn call(name: &str, arguments: Option<Bytes>, frees_space: bool) -> Self {
-        let call = Self::new([CALL, name].concat()).bind(arguments.unwrap_or_default());
+    /// Returns the call of a function.
+    pub(crate) fn call(name: &str, arguments: Result<Bytes, BadCommand>, frees_space: bool) -> Self {
+        let arguments = arguments.unwrap_or_else(|error| error.to_string().into());
+        let call = Self::new([CALL, name].concat()).bind(arguments);
         if frees_space { call.bind_named(FREES_SPACE, true) } else { call }
     }
 
     /// Returns whether this is a deletion, or the call of a function that only deletes.
     pub(crate) fn frees_space(&self) -> bool {
         if self.as_call().is_some() { self.named.contains_key(FREES_SPACE) } else { only_deletes(&self.sql) }
+    }
+
+    /// Returns why the arguments of a call were not encoded. The call carries that text in their place, and no function takes it.
+    pub(crate) fn error_of_arguments(&self) -> Option<String> {
+        let ([Value::Blob { blob }], Some((name, []))) = (&self.params[..], self.as_call()) else { return None };
+        Some(format!("the arguments of the function {name} cannot be encoded: {}", String::from_utf8_lossy(blob)))
     }
 
     /// Returns the name and the encoded arguments, if this is the call of a function.

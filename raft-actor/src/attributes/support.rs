@@ -10,7 +10,7 @@ pub use serde;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::type_search::{Search, find_type};
+use super::type_search::{Search, find_fields, find_type};
 use crate::collections::date_timers::{DateTimers, Firing};
 use crate::collections::{Feed, Outbox, Timers};
 use crate::messages::support::identify_timer;
@@ -84,6 +84,9 @@ pub trait Item {
 #[diagnostic::do_not_recommend]
 impl<T: Clone + Stored> Item for T {}
 
+/// Returns some fields of a state, each with its stored name and its aliases.
+pub type FindFields = fn() -> Vec<Vec<&'static str>>;
+
 /// Answers questions about a type. The compiler takes the constant of [`Otherwise`] only where none of its own applies.
 pub struct Probe<T>(PhantomData<T>);
 
@@ -91,6 +94,7 @@ pub trait Otherwise {
     const IS_COLLECTION: bool = false;
     const IS_MESSAGE: bool = false;
     const IS_DATE_TIMERS: bool = false;
+    const TIMER_FIELDS: FindFields = Vec::new;
 }
 
 impl<T> Otherwise for Probe<T> {}
@@ -101,6 +105,11 @@ impl<M: Message> Probe<M> {
 
 impl<C: Collection> Probe<C> {
     pub const IS_COLLECTION: bool = true;
+}
+
+impl<T: DeserializeOwned> Probe<T> {
+    pub const TIMER_FIELDS: FindFields =
+        || find_fields(names_timers, is_outbox, |search: &mut Search| drop(T::deserialize(search)));
 }
 
 impl<K> Probe<DateTimers<K>> {
@@ -123,6 +132,34 @@ impl<E: Clone> Collection for Feed<E> {}
 fn names_collection(name: &str) -> bool {
     let collections = [type_name::<Timers<()>>(), type_name::<Outbox<()>>(), type_name::<Feed<()>>()];
     collections.iter().any(|with_unit| name.contains(with_unit.trim_end_matches("()>")))
+}
+
+fn names_timers(name: &str) -> bool {
+    let timers = [type_name::<Timers<()>>(), type_name::<DateTimers<()>>()];
+    timers.iter().any(|with_unit| name.contains(with_unit.trim_end_matches("()>")))
+}
+
+/// The timers within an outbox are its own business.
+fn is_outbox(name: &str) -> bool {
+    name.starts_with(type_name::<Outbox<()>>().trim_end_matches("()>"))
+}
+
+/// Returns what a handwritten `replicated_actor!` declares. `listed`: the fields under `timers`, `date_timers` and `unmanaged`.
+///
+/// Serde may store a listed field under another name. So the number of fields decides, and their names only serve the message.
+pub fn declare_listed(actor: &str, listed: &[&str], timer_fields: FindFields) -> Declaration {
+    let mut fields = timer_fields();
+    if fields.len() <= listed.len() {
+        return Declaration::default();
+    }
+    fields.retain(|names| !listed.iter().any(|field| names.contains(&field.trim_start_matches("r#"))));
+    let mistake = format!(
+        "{actor} has timers in `{}` that would never fire, because replicated_actor! does not list them. Make them a field of the \
+         actor, and list it under `timers` or `date_timers`. If the cluster has data, raise the version of commands, and write \
+         #[since(VERSION)] before the field. To keep them as plain data, list the field under `unmanaged`",
+        fields.concat().join("` or `")
+    );
+    Declaration { is_supervised: false, mistake: Some(mistake) }
 }
 
 pub fn collection_named_by<T>() -> Option<&'static str> {

@@ -4,7 +4,9 @@
 //! Each run follows one path of parts, and ends there with an error. So a field that refuses made-up values hides no other field.
 
 use std::any::type_name;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::discriminant;
 
 use serde::de::value::{BorrowedStrDeserializer, Error};
 use serde::de::{self, DeserializeSeed, Visitor};
@@ -16,14 +18,48 @@ const BLANKS_MAX: u32 = 256;
 
 /// Returns the name of a wanted type among the parts of the type that `run` [enters](Search::enter).
 pub(super) fn find_type(is_wanted: fn(&str) -> bool, run: fn(&mut Search)) -> Option<&'static str> {
-    let mut paths = vec![Vec::new()];
+    find_from(Vec::new(), is_wanted, |_| false, run)
+}
+
+/// Returns the fields of a struct that contain a wanted type, each with its name and its aliases. The search enters no opaque type.
+pub(super) fn find_fields(
+    is_wanted: fn(&str) -> bool,
+    is_opaque: fn(&str) -> bool,
+    run: fn(&mut Search),
+) -> Vec<Vec<&'static str>> {
+    let Some((.., count)) = follow(Vec::new(), run).end else { return Vec::new() };
+    let mut fields = BTreeMap::<u64, Vec<&'static str>>::new();
+    for number in 0..count {
+        if let Some((name, field)) = follow(vec![number], run).outer_field
+            && find_from(vec![number], is_wanted, is_opaque, run).is_some()
+        {
+            fields.entry(field).or_default().push(name);
+        }
+    }
+    fields.into_values().collect()
+}
+
+fn follow(path: Vec<usize>, run: fn(&mut Search)) -> Search {
+    let mut search = Search { path, ..Search::default() };
+    // The user's code may panic at the error.
+    let _ = contain_panic(|| run(&mut search));
+    search
+}
+
+fn find_from(
+    first: Vec<usize>,
+    is_wanted: fn(&str) -> bool,
+    is_opaque: fn(&str) -> bool,
+    run: fn(&mut Search),
+) -> Option<&'static str> {
+    let mut paths = vec![first];
     let mut expanded = BTreeSet::new();
     while let Some(path) = paths.pop() {
-        let mut search = Search { path, ..Search::default() };
-        // The user's code may panic at the error.
-        let _ = contain_panic(|| run(&mut search));
-        if let Some(found) = search.met.into_iter().find(|name| is_wanted(name)) {
-            return Some(found);
+        let search = follow(path, run);
+        match search.met.iter().copied().find(|name| is_opaque(name) || is_wanted(name)) {
+            Some(name) if is_opaque(name) => continue,
+            Some(name) => return Some(name),
+            None => {}
         }
         if let Some((.., parts)) = search.end.filter(|end| expanded.insert(*end)) {
             paths.extend((0..parts).map(|part| [&search.path[..], &[part]].concat()));
@@ -49,6 +85,8 @@ pub(super) struct Search {
     met: Vec<&'static str>,
     /// The variant that was just entered. The visitors of all variants have one name.
     variant: &'static str,
+    /// The name by which the path leaves the outermost struct, and a number that a field shares with its aliases.
+    outer_field: Option<(&'static str, u64)>,
     /// The visitor at the end of the path, its variant, and the number of its parts.
     end: Option<(&'static str, &'static str, usize)>,
 }
@@ -205,7 +243,14 @@ impl<'de> de::MapAccess<'de> for Parts<'_> {
     type Error = Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
-        self.names.get(self.before).map(|name| seed.deserialize(BorrowedStrDeserializer::new(name))).transpose()
+        let Some(&name) = self.names.get(self.before) else { return Ok(None) };
+        let field = seed.deserialize(BorrowedStrDeserializer::<Error>::new(name))?;
+        if self.search.depth == 1 && !self.search.makes_blank {
+            let mut hasher = DefaultHasher::new();
+            discriminant(&field).hash(&mut hasher);
+            self.search.outer_field = Some((name, hasher.finish()));
+        }
+        Ok(Some(field))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {

@@ -101,6 +101,12 @@ impl<'de, const OF_USER: bool> Reader<'de, OF_USER> {
             }
             self.0.enter_record()?;
         }
+        if OF_USER
+            && let Some(fields) = fields
+            && fields.len() != self.0.level.left as usize
+        {
+            unwritten::note_doubt();
+        }
         let value = visitor.visit_map(ItemReader(self));
         self.leave(outer, value)
     }
@@ -162,6 +168,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let wanted = Wanted::by_visitor(type_name::<V>());
         self.0.note_buffered(wanted);
+        unwritten::note_doubt();
         self.visit(wanted, visitor)
     }
 
@@ -187,6 +194,7 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.0.note_skipped();
+        unwritten::note_doubt();
         self.visit(Wanted::Owned, visitor)
     }
 

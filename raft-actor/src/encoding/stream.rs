@@ -153,11 +153,7 @@ fn open_stream(input: &mut dyn Read) -> Result<Tokens<'_>, decode::Error> {
 /// # Errors
 /// The errors of [`read_state`], and an error if the state that was read differs from the one that was written.
 pub(crate) fn check<T: Serialize + DeserializeOwned + Send + 'static>(input: &mut dyn Read) -> io::Result<()> {
-    check_with(input, |input| {
-        let state = read_whole::<T>(input, true)?;
-        super::unwritten::search(&state);
-        Ok(Box::new(state))
-    })
+    check_with(input, |input| Ok(Box::new(read_whole::<T>(input, true)?)))
 }
 
 fn check_with(input: &mut dyn Read, read: fn(&mut dyn Read) -> io::Result<Box<dyn Encodable>>) -> io::Result<()> {

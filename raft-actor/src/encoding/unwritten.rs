@@ -1,162 +1,326 @@
-//! Finds the fields that a type reads but never writes, as with `#[serde(skip_serializing)]`. A snapshot loses their values.
+//! Finds the fields that a type reads but never writes, as with `#[serde(skip_serializing)]`. Encoding a value loses them.
 //!
-//! A [walk](super::walk) shows which fields each struct writes, or leaves out by `skip_serializing_if`. The struct's decoder lists the
-//! names that it reads, but aliases are among them. So each name is *probed*: the state's decoder gets a few bytes that lead to the
-//! struct and end with that name. A name and its alias give the same variant of the enum of fields that serde derives.
+//! A [walk](super::walk) shows which fields each struct writes, or leaves out by `skip_serializing_if`, and [`probes`] show which ones it
+//! reads. Both follow from the struct's type, so a thread probes each struct once. But only the value says which structs it has, as in an
+//! `Option`, a list or an enum. So each check walks through its value.
 //!
-//! Serde reads a flattened struct and the content of an enum with `tag` or `untagged` out of the decoder's sight, so no probe gets there.
+//! **Most commands need no walk**, because each one is decoded before it is written, and the decoder notes a *doubt*. If a struct has as many
+//! entries as it reads names, and skips none of them, all these names were written. Any other struct is in doubt, and so is a value that serde
+//! buffers, because the decoder cannot count its names.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::Once;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::skipped::Unread;
-use super::walk::{Place, Visitor, walk_state};
-use super::{SHALLOW, decode_on_this_stack};
-use crate::contained_panics::{contain_panic, filter_hook};
+use super::head::NIL;
+use super::walk::{Place, Visitor, encode_name, walk_state};
+use super::writer::Writable;
+use super::{SHALLOW, decode_on_this_stack, encode_into, is_encoded_size_at_most};
 
-/// Maximum number of values of one struct at which a probe may fail, before the struct is given up.
+mod probes;
+#[cfg(test)]
+mod tests;
+
+use probes::{Decode, Finding, Probes};
+
+/// An alias that begins like this declares that its field is meant to keep no value. Users write it, so it never changes.
+const DECLARED: &str = "unwritten:";
+/// Maximum number of values of one struct at which the probes may fail, before the struct is given up.
 const ATTEMPTS_MAX: u8 = 8;
-
-/// These headers are longer than needed, so that the decoder leaves its shortcuts. Only there does it tell a probe anything.
-const MAP_OF_ONE_ENTRY: [u8; 3] = [0xde, 0, 1];
-const TEXT_16: u8 = 0xda;
+/// Maximum number of verdicts that a thread keeps.
+const VERDICTS_MAX: usize = 16_384;
+/// Maximum size of a tuple's element, or of a struct's first text, that a probe repeats, in bytes.
+const REPEATED_BYTES_MAX: usize = 4_096;
+/// Maximum depth of the walk. Any thread's stack has room for that.
+const DEPTH_MAX: u8 = 64;
 
 thread_local! {
-    static SEARCH: RefCell<Option<Search>> = const { RefCell::new(None) };
-    static PROBE: Cell<Option<Probe>> = const { Cell::new(None) };
+    static HAS_DOUBT: Cell<bool> = const { Cell::new(false) };
+    static VERDICTS: Cell<BTreeMap<StructId, Verdict>> = const { Cell::new(BTreeMap::new()) };
+    static HEARD: Cell<Option<Heard>> = const { Cell::new(None) };
 }
 
 /// A field that is read but never written.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the field `{}` of `{owner}` is read but never written, so its values would be lost. Remove #[serde(skip_serializing)], and answer \
+     queries with a type that lacks the field. If the field is meant to keep no value, declare that with #[serde(alias = \"{}{}\")]",
+    .names.join("` or `"),
+    DECLARED,
+    .names[0]
+)]
 pub(crate) struct UnwrittenField {
     /// The name of the struct, or that of the enum and its variant.
-    pub(crate) owner: String,
+    owner: String,
     /// Its name and its aliases.
-    pub(crate) names: Vec<&'static str>,
+    names: Vec<String>,
 }
 
-/// Runs `read_back`, and returns the unwritten fields of all states that it [checks](super::check) on this thread.
-pub(crate) fn during<T>(read_back: impl FnOnce() -> T) -> (T, BTreeSet<UnwrittenField>) {
-    SEARCH.set(Some(Search::default()));
-    let outcome = read_back();
-    (outcome, SEARCH.take().unwrap_or_default().found)
-}
-
-/// Searches a state that was read back, if the caller of [`during`] waits for the result.
-pub(super) fn search<T: Serialize + DeserializeOwned>(state: &T) {
-    search_with(&|visitor| walk_state(state, visitor), |probe| drop(decode_on_this_stack::<T>(probe, SHALLOW)));
-}
-
-fn search_with(walk: &dyn Fn(&mut dyn Visitor), decode: fn(&[u8])) {
-    // A handwritten decoder may panic at a probe, which must not end the process.
-    if cfg!(panic = "abort") || std::thread::panicking() {
-        return;
+impl UnwrittenField {
+    /// Returns why a state with this field is not saved.
+    pub(crate) fn in_state(&self) -> String {
+        format!("{self}. The log keeps the values; see docs/operate/DEPLOYING.md#a-field-that-is-never-written")
     }
-    let Some(search) = SEARCH.take() else { return };
-    // Nor may such a panic reach the program's hook, because it is no fault of the program.
-    static HOOK_FILTER: Once = Once::new();
-    HOOK_FILTER.call_once(|| filter_hook(|_| PROBE.get().is_none()));
-    let mut finder = Finder { search, decode, type_name: "", open: Vec::new() };
+}
+
+/// Fails if a struct in this value has a field that is read but never written, unless the field declares that.
+pub(crate) fn check<T: Serialize + DeserializeOwned>(value: &T) -> Result<(), Box<UnwrittenField>> {
+    check_with(&|visitor| walk_state(value, visitor), |probe| decode_on_this_stack::<T>(probe, SHALLOW).err())
+}
+
+fn check_with(walk: &dyn Fn(&mut dyn Visitor), decode: Decode) -> Result<(), Box<UnwrittenField>> {
+    let mut finder = Finder {
+        verdicts: VERDICTS.take(),
+        decode,
+        is_exact: false,
+        postponed: BTreeSet::new(),
+        earlier: Vec::new(),
+        type_name: "",
+        open: Vec::new(),
+        found: None,
+    };
     walk(&mut finder);
-    SEARCH.set(Some(finder.search));
+    if finder.found.is_none() && !finder.postponed.is_empty() {
+        finder.is_exact = true;
+        finder.postponed.clear();
+        finder.open.clear();
+        walk(&mut finder);
+    }
+    if finder.verdicts.len() <= VERDICTS_MAX {
+        VERDICTS.set(finder.verdicts);
+    }
+    finder.found.map_or(Ok(()), Err)
+}
+
+#[inline]
+pub(super) fn note_doubt() {
+    HAS_DOUBT.set(true);
+}
+
+#[inline]
+pub(super) fn clear_doubt() {
+    HAS_DOUBT.set(false);
+}
+
+#[inline]
+pub(super) fn has_doubt() -> bool {
+    HAS_DOUBT.get()
 }
 
 /// What the decoder has told a probe.
 #[derive(Clone, Copy, Default)]
-struct Probe {
+struct Heard {
     /// The names that the last struct reads.
     names: Option<&'static [&'static str]>,
     /// The hash of the variant for the last name.
     field: Option<u64>,
 }
 
-/// The decoder begins a struct that reads these names.
+/// The decoder begins a struct that reads these names, and has not counted its entries.
 pub(super) fn note_struct(names: &'static [&'static str]) {
-    if PROBE.get().is_some() {
-        PROBE.set(Some(Probe { names: Some(names), field: None }));
+    note_doubt();
+    if HEARD.get().is_some() {
+        HEARD.set(Some(Heard { names: Some(names), field: None }));
     }
 }
 
 /// The decoder has read the name of a field. `hash` shows which field that is.
 pub(super) fn note_field(hash: &dyn Fn(&mut DefaultHasher)) {
-    let Some(probe) = PROBE.get() else { return };
+    let Some(heard) = HEARD.get() else { return };
     let mut hasher = DefaultHasher::new();
     hash(&mut hasher);
-    PROBE.set(Some(Probe { field: Some(hasher.finish()), ..probe }));
+    HEARD.set(Some(Heard { field: Some(hasher.finish()), ..heard }));
 }
 
-/// The addresses of the names of a type and of its variant. They are quicker to compare than the names.
-type StructId = (usize, usize);
+/// Identifies a struct by addresses, which are quicker to compare than names.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StructId {
+    type_name: usize,
+    variant: usize,
+    /// Serde's name and the field around the struct tell apart the wrappers that serde derives, which share the name of their type.
+    serde_name: usize,
+    outer_field: usize,
+    /// The decoder of the whole value.
+    root: usize,
+    /// The hash of the tag, for a variant of an enum with `#[serde(tag = "..")]`.
+    tag: Option<u64>,
+}
 
-#[derive(Default)]
-struct Search {
-    attempts: BTreeMap<StructId, u8>,
-    found: BTreeSet<UnwrittenField>,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    /// The struct writes all that it reads, or was given up.
+    Settled,
+    /// It is an enum with `tag`, so each text of the tag has its own verdict.
+    Tagged,
+    /// The probes have not reached this many of its values.
+    Unreached(u8),
 }
 
 struct Finder {
-    search: Search,
-    decode: fn(&[u8]),
+    verdicts: BTreeMap<StructId, Verdict>,
+    decode: Decode,
+    /// Whether the probes repeat the tags and the elements of tuples on their way. That is slow, so only a second walk does it.
+    is_exact: bool,
+    /// The structs that wait for the second walk.
+    postponed: BTreeSet<StructId>,
+    /// What the probes repeat at each depth.
+    earlier: Vec<Vec<u8>>,
     /// The type of the value that the walk has reached.
     type_name: &'static str,
     /// The structs that are probed at their end, the innermost last.
     open: Vec<OpenStruct>,
+    found: Option<Box<UnwrittenField>>,
 }
 
 struct OpenStruct {
     id: StructId,
-    owner: String,
+    type_name: &'static str,
+    serde_name: &'static str,
+    variant: Option<&'static str>,
+    depth_of_fields: u8,
     written: Vec<&'static str>,
+    /// The value of its first field, if that is a text.
+    first_text: Option<String>,
+    /// Whether its first field is a variant of an enum with the struct's own name. Serde writes an enum with `tag` and `content` like that.
+    begins_with_own_variant: bool,
+}
+
+impl OpenStruct {
+    fn id_with_tag(&self) -> StructId {
+        let tag = self.first_text.as_deref().unwrap_or_default();
+        StructId { tag: Some(xxhash_rust::xxh3::xxh3_64(tag.as_bytes())), ..self.id }
+    }
+
+    fn owner(&self) -> String {
+        // The names of the types that serde derives mean nothing to a user.
+        let name = if self.type_name.contains("::__") { self.serde_name } else { short_name(self.type_name) };
+        self.variant.map_or_else(|| name.to_owned(), |variant| format!("{name}::{variant}"))
+    }
 }
 
 impl Finder {
-    /// `path`: the bytes that lead to a struct.
-    fn probe(&self, path: &[u8], name: &str) -> Probe {
-        let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
-        let bytes = [path, &MAP_OF_ONE_ENTRY, &[TEXT_16], &length, name.as_bytes()].concat();
-        PROBE.set(Some(Probe::default()));
-        // The bytes end too early, so the decoder always fails. A handwritten one may panic instead.
-        drop(Unread::during(|| contain_panic(|| (self.decode)(&bytes))));
-        PROBE.take().unwrap_or_default()
+    fn needs_probes(&self, id: StructId) -> bool {
+        self.verdicts.get(&id) != Some(&Verdict::Settled) && self.found.is_none() && !self.postponed.contains(&id)
     }
 
-    /// Returns the names of each unwritten field, or `None` if no probe has reached the struct.
-    fn unwritten_names(&self, path: &[u8], written: &[&'static str]) -> Option<Vec<Vec<&'static str>>> {
-        let names = self.probe(path, "").names?;
-        if names.iter().all(|name| written.contains(name)) {
-            return Some(Vec::new());
+    fn earlier_at(&mut self, depth: u8) -> &mut Vec<u8> {
+        let depth = usize::from(depth);
+        if self.earlier.len() <= depth {
+            self.earlier.resize(depth + 1, Vec::new());
         }
-        let mut fields = BTreeMap::<u64, Vec<&'static str>>::new();
-        for name in names {
-            fields.entry(self.probe(path, name).field?).or_default().push(name);
+        &mut self.earlier[depth]
+    }
+
+    /// Lets the probes repeat the first field of a struct, because it may be a tag.
+    fn repeat_first_field(&mut self, place: &Place<'_>, text: &str) {
+        if self.is_exact {
+            let earlier = self.earlier_at(place.depth());
+            encode_name(place.last_name(), earlier);
+            encode_name(text, earlier);
         }
-        let is_unwritten = |names: &Vec<&str>| !names.iter().any(|name| written.contains(name));
-        Some(fields.into_values().filter(is_unwritten).collect())
+    }
+
+    /// Returns what the probes find, and the id to which that applies.
+    fn probe(&mut self, place: &Place<'_>, open: &OpenStruct, id: StructId) -> (Finding, StructId) {
+        // A variant without content leaves out the field for it, and loses nothing.
+        if open.begins_with_own_variant && open.written.len() == 1 {
+            return (Finding::Complete, id);
+        }
+        let probes = Probes { decode: self.decode, path: place.encode_with_keys(&self.earlier) };
+        let finding = probes.by_names(&open.written);
+        if finding != Finding::Unreached || !self.is_exact {
+            return (finding, id);
+        }
+        let first = open.written.first().copied().zip(open.first_text.as_deref());
+        let Some(tag) = first.and_then(|(name, text)| probes.as_tag(name, text)) else {
+            return (probes.by_numbers(&[], &open.written), id);
+        };
+        self.verdicts.insert(open.id, Verdict::Tagged);
+        (probes.by_numbers(&tag, &open.written), open.id_with_tag())
+    }
+
+    fn count_failure(&mut self, id: StructId) {
+        let verdict = self.verdicts.entry(id).or_insert(Verdict::Unreached(0));
+        *verdict = match *verdict {
+            Verdict::Unreached(count) if count + 1 < ATTEMPTS_MAX => Verdict::Unreached(count + 1),
+            Verdict::Unreached(_) | Verdict::Settled | Verdict::Tagged => Verdict::Settled,
+        };
     }
 }
 
 impl Visitor for Finder {
+    fn depth_max(&self) -> u8 {
+        DEPTH_MAX
+    }
+
     fn part(&mut self, type_name: &'static str) {
         self.type_name = type_name;
     }
 
-    fn wants_fields(&mut self, variant: Option<&'static str>) -> bool {
-        let id = (self.type_name.as_ptr().addr(), variant.map_or(0, |name| name.as_ptr().addr()));
-        let attempts = self.search.attempts.entry(id).or_default();
-        if *attempts >= ATTEMPTS_MAX {
+    fn first_text(&mut self, place: &Place<'_>, text: &str) {
+        if text.len() > REPEATED_BYTES_MAX {
+            return;
+        }
+        self.repeat_first_field(place, text);
+        if let Some(open) = self.open.last_mut()
+            && open.depth_of_fields == place.depth()
+        {
+            open.first_text = Some(text.to_owned());
+        }
+    }
+
+    fn first_variant(&mut self, place: &Place<'_>, enum_name: &'static str, name: &'static str) {
+        self.repeat_first_field(place, name);
+        if let Some(open) = self.open.last_mut()
+            && open.depth_of_fields == place.depth()
+        {
+            open.begins_with_own_variant = open.serde_name == enum_name;
+        }
+    }
+
+    fn element(&mut self, depth: u8, is_first: bool, element: &dyn Writable) {
+        if !self.is_exact {
+            return;
+        }
+        let earlier = self.earlier_at(depth);
+        if is_first {
+            earlier.clear();
+        }
+        if !is_encoded_size_at_most(element, REPEATED_BYTES_MAX) || encode_into(element, earlier).is_err() {
+            earlier.push(NIL);
+        }
+    }
+
+    fn wants_fields(&mut self, place: &Place<'_>, name: &'static str, variant: Option<&'static str>) -> bool {
+        let depth_of_fields = place.depth() + 1 + u8::from(variant.is_some());
+        if self.is_exact {
+            self.earlier_at(depth_of_fields).clear();
+        }
+        let address = |name: &'static str| name.as_ptr().addr();
+        let id = StructId {
+            type_name: address(self.type_name),
+            variant: variant.map_or(0, address),
+            serde_name: address(name),
+            outer_field: address(place.last_name()),
+            root: (self.decode as *const ()).addr(),
+            tag: None,
+        };
+        if !self.needs_probes(id) {
             return false;
         }
-        *attempts += 1;
-        let mut owner = short_name(self.type_name).to_owned();
-        if let Some(variant) = variant {
-            owner = format!("{owner}::{variant}");
-        }
-        self.open.push(OpenStruct { id, owner, written: Vec::new() });
+        self.open.push(OpenStruct {
+            id,
+            type_name: self.type_name,
+            serde_name: name,
+            variant,
+            depth_of_fields,
+            written: Vec::new(),
+            first_text: None,
+            begins_with_own_variant: false,
+        });
         true
     }
 
@@ -167,10 +331,19 @@ impl Visitor for Finder {
     }
 
     fn end_of_fields(&mut self, place: &Place<'_>) {
-        let Some(OpenStruct { id, owner, written }) = self.open.pop() else { return };
-        let Some(unwritten) = self.unwritten_names(&place.encode_with_keys(), &written) else { return };
-        self.search.attempts.insert(id, ATTEMPTS_MAX);
-        self.search.found.extend(unwritten.into_iter().map(|names| UnwrittenField { owner: owner.clone(), names }));
+        let Some(open) = self.open.pop() else { return };
+        let is_tagged = self.verdicts.get(&open.id) == Some(&Verdict::Tagged);
+        let id = if is_tagged { open.id_with_tag() } else { open.id };
+        if !self.needs_probes(id) {
+            return;
+        }
+        let (finding, id) = self.probe(place, &open, id);
+        match finding {
+            Finding::Complete => _ = self.verdicts.insert(id, Verdict::Settled),
+            Finding::Unwritten(names) => self.found = Some(Box::new(UnwrittenField { owner: open.owner(), names })),
+            Finding::Unreached if self.is_exact => self.count_failure(id),
+            Finding::Unreached => _ = self.postponed.insert(id),
+        }
     }
 }
 
@@ -184,95 +357,4 @@ fn short_name(type_name: &str) -> &str {
     }
     let path = name.split(['<', '>']).next().unwrap_or(name);
     path.rsplit("::").next().unwrap_or(path)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::Ipv4Addr;
-    use std::sync::Arc;
-
-    use serde::Deserialize;
-
-    use super::*;
-    use crate::Snapshot;
-    use crate::collections::{Feed, Outbox, StateMap, Timers};
-
-    #[derive(Clone, Default, Serialize, Deserialize)]
-    struct User {
-        email: String,
-        #[serde(skip_serializing)]
-        #[allow(dead_code, reason = "only serde reads it")]
-        password_hash: Option<String>,
-    }
-
-    fn unwritten<S: Snapshot>(state: S) -> Vec<String> {
-        let mut saved = Vec::new();
-        S::save(state.freeze(), &mut saved).unwrap();
-        let (checked, found) = during(|| S::check_saved(&mut saved.as_slice()));
-        checked.unwrap();
-        found.iter().map(|field| format!("{}.{}", field.owner, field.names.join("|"))).collect()
-    }
-
-    #[test]
-    fn field_that_is_never_written_is_named_once_wherever_its_struct_is() {
-        #[derive(Clone, Serialize, Deserialize)]
-        enum Account {
-            Closed,
-            Open(Option<Arc<User>>),
-        }
-        let named = ["User.password_hash"];
-        assert_eq!(unwritten(User::default()), named);
-        assert_eq!(unwritten(vec![User::default(); 100]), named);
-        assert_eq!(unwritten(("ada".to_owned(), User::default())), named);
-        assert_eq!(unwritten(StateMap::from([((7, Ipv4Addr::LOCALHOST), User::default())])), named);
-        let mut accounts = vec![Account::Closed; 100];
-        accounts.push(Account::Open(Some(Arc::default())));
-        assert_eq!(unwritten(accounts), named);
-    }
-
-    #[test]
-    fn alias_and_skip_serializing_if_are_no_unwritten_fields() {
-        #[derive(Clone, Default, Serialize, Deserialize)]
-        struct Harmless {
-            #[serde(alias = "mail", alias = "address")]
-            email: String,
-            #[serde(default, alias = "labels", skip_serializing_if = "Vec::is_empty")]
-            tags: Vec<String>,
-            #[serde(skip)]
-            _cache: u64,
-            timers: Timers<u64>,
-            outbox: Outbox<u64>,
-            feed: Feed<u64>,
-        }
-        assert_eq!(unwritten(Harmless::default()), [""; 0]);
-    }
-
-    #[test]
-    fn unwritten_field_is_found_beside_aliases_and_in_variants() {
-        #[derive(Clone, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields)]
-        enum Login {
-            Password {
-                #[serde(default, alias = "labels", skip_serializing_if = "Vec::is_empty")]
-                tags: Vec<String>,
-                #[serde(default, alias = "digest", skip_serializing)]
-                #[allow(dead_code, reason = "only serde reads it")]
-                hash: String,
-            },
-        }
-        let login = Login::Password { tags: Vec::new(), hash: "h4sh".to_owned() };
-        assert_eq!(unwritten(login), ["Login::Password.digest|hash"]);
-    }
-
-    #[test]
-    fn decoder_that_panics_at_a_probe_fails_no_snapshot() {
-        #[derive(Clone, Serialize)]
-        struct Trusting(User);
-        impl<'de> Deserialize<'de> for Trusting {
-            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-                Ok(Self(User::deserialize(from).unwrap()))
-            }
-        }
-        assert_eq!(unwritten(Trusting(User::default())), ["User.password_hash"]);
-    }
 }

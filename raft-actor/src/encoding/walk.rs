@@ -8,28 +8,39 @@ use serde::ser::{self, Serialize, Serializer};
 use super::head::{EMPTY_LIST, EMPTY_MAP, EMPTY_TEXT, NIL};
 use super::writer::Writable;
 
-/// Maximum number of steps from a value to a part that is shown.
+/// Maximum number of steps from a value to a part that is shown, unless the visitor asks for more.
 const DEPTH_MAX: u8 = 16;
 /// Maximum number of elements of a tuple that are shown.
 const ELEMENTS_MAX: usize = 8;
 
 /// The shortest MessagePack value of each kind. A *blank* is the one that can stand in for a given value.
-const FALSE: u8 = 0xc2;
-const ZERO: u8 = 0;
+pub(super) const FALSE: u8 = 0xc2;
+pub(super) const ZERO: u8 = 0;
 
 /// Receives what [`walk`] finds.
 pub(crate) trait Visitor {
+    /// Returns the maximum number of steps from the value to a part that is shown.
+    fn depth_max(&self) -> u8 {
+        DEPTH_MAX
+    }
+
     /// The place holds this variant of an enum.
     fn variant(&mut self, _: &Place<'_>, _name: &'static str) {}
 
     /// The place is the first field of a struct, and holds this text. An enum with `#[serde(tag = "..")]` looks like that.
     fn first_text(&mut self, _: &Place<'_>, _text: &str) {}
 
+    /// The same for a variant without content. An enum with `#[serde(tag = "..", content = "..")]` looks like that.
+    fn first_variant(&mut self, _: &Place<'_>, _enum_name: &'static str, _name: &'static str) {}
+
+    /// The walk has passed this element of a tuple, whose elements are at this depth.
+    fn element(&mut self, _depth: u8, _is_first: bool, _: &dyn Writable) {}
+
     /// The value, or a part of it, has the type with this name.
     fn part(&mut self, _type_name: &'static str) {}
 
-    /// The last part is a struct, or this variant with named fields. Returns whether the next two calls are wanted for it.
-    fn wants_fields(&mut self, _variant: Option<&'static str>) -> bool {
+    /// The last part is a struct with this name, or this variant with named fields. Returns whether the next two calls are wanted for it.
+    fn wants_fields(&mut self, _: &Place<'_>, _name: &'static str, _variant: Option<&'static str>) -> bool {
         false
     }
 
@@ -75,6 +86,23 @@ impl Place<'_> {
         Place { last: Some((self, step)), depth: self.depth + 1 }
     }
 
+    pub(super) fn depth(&self) -> u8 {
+        self.depth
+    }
+
+    fn is_first_field(&self) -> bool {
+        matches!(self.last, Some((_, Step::Field(_, true))))
+    }
+
+    /// Returns the name of the innermost field or variant on the way, or an empty text.
+    pub(super) fn last_name(&self) -> &'static str {
+        match self.last {
+            None => "",
+            Some((_, Step::Variant(name) | Step::Field(name, _))) => name,
+            Some((outer, Step::Element(_) | Step::Key | Step::Value(..))) => outer.last_name(),
+        }
+    }
+
     /// Returns a number that identifies this place and a name within this process. It is quick, because it uses the
     /// addresses of the names.
     pub(crate) fn key(&self, name: &'static str) -> u64 {
@@ -103,33 +131,39 @@ impl Place<'_> {
     /// Returns the beginning of an encoded value that leads straight to this place, and has this name there.
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
         let mut out = Vec::new();
-        self.encode_steps(false, &mut out);
+        self.encode_steps(None, &mut out);
         encode_name(name, &mut out);
         out
     }
 
     /// Returns the beginning of an encoded value that leads straight to this place. It has the real keys, because not every type of
-    /// key accepts a blank.
-    pub(super) fn encode_with_keys(&self) -> Vec<u8> {
+    /// key accepts a blank. `earlier` may have real bytes for each depth too: the first field of a struct, or the earlier elements of a tuple.
+    pub(super) fn encode_with_keys(&self, earlier: &[Vec<u8>]) -> Vec<u8> {
         let mut out = Vec::new();
-        self.encode_steps(true, &mut out);
+        self.encode_steps(Some(earlier), &mut out);
         out
     }
 
-    fn encode_steps(&self, has_keys: bool, out: &mut Vec<u8>) {
+    fn encode_steps(&self, real: Option<&[Vec<u8>]>, out: &mut Vec<u8>) {
         let Some((outer, step)) = self.last else { return };
-        outer.encode_steps(has_keys, out);
+        outer.encode_steps(real, out);
+        let earlier = real.and_then(|real| real.get(usize::from(self.depth))).map_or(&[][..], Vec::as_slice);
         match step {
+            Step::Field(name, false) if !earlier.is_empty() => {
+                out.push(EMPTY_MAP + 2);
+                out.extend_from_slice(earlier);
+                encode_name(name, out);
+            }
             Step::Variant(name) | Step::Field(name, _) => {
                 out.push(EMPTY_MAP + 1);
                 encode_name(name, out);
             }
-            Step::Element(before) => {
-                out.push(EMPTY_LIST + u8::try_from(before.len() + 1).expect("there are at most ELEMENTS_MAX"));
-                out.extend_from_slice(before);
+            Step::Element(blanks) => {
+                out.push(EMPTY_LIST + u8::try_from(blanks.len() + 1).expect("there are at most ELEMENTS_MAX"));
+                out.extend_from_slice(if blanks.is_empty() || earlier.is_empty() { blanks } else { earlier });
             }
             Step::Key => out.push(EMPTY_MAP + 1),
-            Step::Value(_, Some(key)) if has_keys => {
+            Step::Value(_, Some(key)) if real.is_some() => {
                 out.push(EMPTY_MAP + 1);
                 // A key that cannot be encoded only leads to no place.
                 drop(super::encode_into(key, out));
@@ -139,7 +173,7 @@ impl Place<'_> {
     }
 }
 
-fn encode_name(name: &str, out: &mut Vec<u8>) {
+pub(super) fn encode_name(name: &str, out: &mut Vec<u8>) {
     super::encode_into(&name, out).expect("a text can be written to memory");
 }
 
@@ -160,7 +194,7 @@ struct Walker<'a, V: ?Sized> {
 impl<'a, V: Visitor + ?Sized> Walker<'a, V> {
     fn show<T: Serialize + ?Sized>(self, value: &T) -> Result<u8, Error> {
         self.visitor.part(type_name::<T>());
-        if self.place.depth < DEPTH_MAX { value.serialize(self) } else { Ok(NIL) }
+        if self.place.depth < self.visitor.depth_max() { value.serialize(self) } else { Ok(NIL) }
     }
 
     /// Shows the content of an `Option` or a newtype, which MessagePack writes in its place.
@@ -176,8 +210,8 @@ impl<'a, V: Visitor + ?Sized> Walker<'a, V> {
         Ok(Parts { whole: self, variant, blanks: [NIL; ELEMENTS_MAX], count: 0, shows_fields: false })
     }
 
-    fn fields(self, variant: Option<&'static str>) -> Result<Parts<'a, V>, Error> {
-        let shows_fields = self.visitor.wants_fields(variant);
+    fn fields(self, name: &'static str, variant: Option<&'static str>) -> Result<Parts<'a, V>, Error> {
+        let shows_fields = self.visitor.wants_fields(&self.place, name, variant);
         Ok(Parts { shows_fields, ..self.parts(variant)? })
     }
 }
@@ -225,7 +259,7 @@ impl<'a, V: Visitor + ?Sized> Serializer for Walker<'a, V> {
     }
 
     fn serialize_str(self, text: &str) -> Result<u8, Error> {
-        if matches!(self.place.last, Some((_, Step::Field(_, true)))) {
+        if self.place.is_first_field() {
             self.visitor.first_text(&self.place, text);
         }
         Ok(EMPTY_TEXT)
@@ -251,8 +285,11 @@ impl<'a, V: Visitor + ?Sized> Serializer for Walker<'a, V> {
         self.show_content(value)
     }
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<u8, Error> {
+    fn serialize_unit_variant(self, enum_name: &'static str, _: u32, name: &'static str) -> Result<u8, Error> {
         self.visitor.variant(&self.place, name);
+        if self.place.is_first_field() {
+            self.visitor.first_variant(&self.place, enum_name, name);
+        }
         Ok(NIL)
     }
 
@@ -293,18 +330,18 @@ impl<'a, V: Visitor + ?Sized> Serializer for Walker<'a, V> {
         self.parts(None)
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'a, V>, Error> {
-        self.fields(None)
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a, V>, Error> {
+        self.fields(name, None)
     }
 
     fn serialize_struct_variant(
         self,
-        _: &'static str,
+        enum_name: &'static str,
         _: u32,
         name: &'static str,
         _: usize,
     ) -> Result<Parts<'a, V>, Error> {
-        self.fields(Some(name))
+        self.fields(enum_name, Some(name))
     }
 }
 
@@ -333,6 +370,8 @@ impl<V: Visitor + ?Sized> Parts<'_, V> {
         if count < ELEMENTS_MAX {
             self.blanks[count] = self.show(Step::Element(&blanks[..count]), value)?;
             self.count += 1;
+            let depth = self.whole.place.depth + 1 + u8::from(self.variant.is_some());
+            self.whole.visitor.element(depth, count == 0, &value);
         }
         Ok(())
     }

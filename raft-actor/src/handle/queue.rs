@@ -25,7 +25,7 @@ use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp}
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
 use crate::encoding::skipped::is_read_completely;
-use crate::encoding::{decode, encode_request, with_scratch, write_to_exact_buffer};
+use crate::encoding::{decode, encode_command, with_scratch, write_to_exact_buffer};
 use crate::state_machine::CommandCheck;
 use crate::state_machine::entry::{self, DecodedEntry, Deduplication, SessionHeader};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
@@ -262,9 +262,9 @@ impl<S: StateMachine> RequestQueue<S> {
     /// Appends an encoded command to `out`. The frame of the command begins at `begin`.
     pub(super) fn encode(&self, command: S::Command, out: &mut Vec<u8>, begin: usize) -> Result<(), Failure> {
         self.check(&command).map_err(|reason| Failure::NotEncodable { reason: reason.into() })?;
-        // If a committed command could not be decoded, no member could apply anything after it. So `encode_request`
+        // If a committed command could not be decoded, no member could apply anything after it. So `encode_command`
         // also checks that the command can be decoded.
-        if let Err(error) = encode_request(command, out) {
+        if let Err(error) = encode_command(command, out) {
             tracing::warn!(%error, "a command was refused: it cannot be encoded and decoded again");
             return Err(Failure::NotEncodable { reason: error.to_string().into() });
         }

@@ -159,6 +159,14 @@ struct Loads {
     foreign: Option<ForeignLoad>,
 }
 
+fn describe_missing_digest(state: &str) -> String {
+    format!(
+        "the state {state} has no digest, so nothing would notice if its members differ. It needs one, because it is on disk or has a \
+         handwritten Snapshot. Implement StateMachine::digest, or pass on that of the state that it wraps. If the state cannot be \
+         compared, declare that in its StateMachine: fn is_comparable() -> bool {{ false }}"
+    )
+}
+
 impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         self.0.on_disk()
@@ -171,14 +179,19 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn describe(&mut self) -> MachineTraits {
         let own = self.0.digest();
         let is_in_memory = self.0.on_disk().is_none() && self.0.durable_through().is_none();
+        let has_digest = own.is_some() || (is_in_memory && S::loader_of_new_state().is_some());
+        let mut declaration = (const { S::HOOKS.declaration })();
+        if !has_digest && S::is_comparable() {
+            declaration.mistake.get_or_insert(describe_missing_digest(std::any::type_name::<S>()));
+        }
         MachineTraits {
             type_name: std::any::type_name::<S>(),
             version: self.0.version(),
             schema: self.0.schema().number,
-            has_digest: own.is_some() || (is_in_memory && S::loader_of_new_state().is_some()),
+            has_digest,
             is_strict: matches!(own, Some(digest) if digest.makes_strict()),
             is_in_memory,
-            declaration: (const { S::HOOKS.declaration })(),
+            declaration,
             actors: (const { S::HOOKS.nested_actors }).map(|outline| OwnActors {
                 root_name: std::any::type_name::<S>(),
                 root_version: self.0.version(),

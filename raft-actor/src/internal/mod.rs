@@ -5,7 +5,9 @@ mod options;
 mod values;
 
 pub use options::{accept_any_replay, mark_snapshot_every_as_default};
-pub use values::{decode_without_loss, hash_table_within, is_encoded_size_at_most, nest, nested};
+pub use values::{
+    check_written, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most, nest, nested,
+};
 
 pub use crate::busy_poll::gathering::gather_requests;
 pub use crate::callers::ErrorCode;

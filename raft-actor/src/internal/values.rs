@@ -4,18 +4,43 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoding;
 use crate::encoding::skipped::Unread;
-use crate::remote::{Malformed, encode_request};
+use crate::encoding::{self, CommandError};
+use crate::remote::{BadCommand, Malformed, encode_command};
 use crate::state_machine::old_state::{OldState, name_fields};
+use crate::state_machine::supervision::is_rehearsing_new_entries;
 
 /// Encodes a value that a command carries as binary data. An idempotency key and the command `log` then see the value, not its bytes.
 ///
 /// # Errors
-/// If the value cannot be encoded, or cannot be decoded again.
-pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, Malformed> {
-    let hash = encoding::hash_command(&mut value).map_err(|_| Malformed)?;
-    Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_request(value)?].concat().into())
+/// If the members would not get all of the value.
+pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Bytes, BadCommand> {
+    let hash = encoding::hash_command(&mut value).map_err(|_| BadCommand::Malformed(Malformed))?;
+    Ok([encoding::NESTED, &hash.to_le_bytes(), &encode_command(value)?].concat().into())
+}
+
+/// Encodes a message, a job or an event that a handler passes on.
+///
+/// # Errors
+/// If the value cannot be encoded, or cannot be decoded again. A field that is never written is an error only in the rehearsal of a new
+/// entry. Any other entry is in the log, and other members or an earlier build may have applied it, so this member must do the same.
+pub fn encode_in_handler<T: Serialize + DeserializeOwned + Send>(value: T) -> Result<Bytes, BadCommand> {
+    let encoded = encoding::write_to_exact_buffer(|out| match encoding::encode_command(value, out) {
+        Err(CommandError::Unwritten(field)) if !is_rehearsing_new_entries() => {
+            tracing::error!(%field, "a handler has passed on a value without one of its fields. A supervised program refuses such a call");
+            Ok(())
+        }
+        outcome => outcome,
+    });
+    Ok(encoded?)
+}
+
+/// Checks a part of a state before it is saved on its own.
+///
+/// # Errors
+/// If it has a field that is read but never written. The text names the field, and says what to do.
+pub fn check_written<T: Serialize + DeserializeOwned>(state: &T) -> Result<(), String> {
+    encoding::unwritten::check(state).map_err(|field| field.in_state())
 }
 
 /// Decodes a stored value, and checks that its type drops none of the stored fields. `encode` saves the decoded value again.

@@ -36,7 +36,35 @@ pub const SESSION_WINDOW: u64 = sessions::ANSWERS_MAX as u64;
 #[non_exhaustive]
 pub struct Malformed;
 
-/// Encodes a query, or a command before it is [framed](frame).
+/// Why a command must not enter the log.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum BadCommand {
+    /// It cannot be encoded, or cannot be decoded again.
+    #[error(transparent)]
+    Malformed(Malformed),
+    /// It has a field that is read but never written. The text names the field, and says what to do.
+    #[error("{0}")]
+    UnwrittenField(std::sync::Arc<str>),
+}
+
+impl From<encoding::CommandError> for BadCommand {
+    fn from(error: encoding::CommandError) -> Self {
+        match error {
+            encoding::CommandError::Unencodable(_) => Self::Malformed(Malformed),
+            encoding::CommandError::Unwritten(field) => Self::UnwrittenField(field.to_string().into()),
+        }
+    }
+}
+
+/// Encodes a command before it is [framed](frame).
+///
+/// # Errors
+/// If the members would not get all of the command.
+pub fn encode_command<T: Serialize + DeserializeOwned + Send>(command: T) -> Result<Bytes, BadCommand> {
+    Ok(encoding::write_to_exact_buffer(|out| encoding::encode_command(command, out))?)
+}
+
+/// Encodes a query.
 ///
 /// # Errors
 /// If the value cannot be encoded, or cannot be decoded again.
@@ -136,15 +164,18 @@ pub fn frame(sequence: Option<Sequence<'_>>, command: &[u8]) -> Result<Bytes, Ma
 /// within `timeout`.
 ///
 /// # Errors
-/// [`WriteError::BadKey`], or [`WriteError::BadRequest`] if the command cannot be encoded.
+/// [`WriteError::BadKey`], or [`WriteError::BadRequest`] if the command cannot be encoded. That has a reason only for an unwritten field.
 pub fn frame_keyed<T: Serialize + DeserializeOwned + Send>(
     key: &[u8],
     mut command: T,
     timeout: std::time::Duration,
 ) -> Result<Bytes, WriteError> {
     let hash = encoding::hash_command(&mut command);
-    let encoded = encode_request(command);
-    let (hash, encoded) = hash.ok().zip(encoded.ok()).ok_or(WriteError::BadRequest { reason: None })?;
+    let encoded = encode_command(command).map_err(|error| match error {
+        BadCommand::Malformed(_) => WriteError::BadRequest { reason: None },
+        BadCommand::UnwrittenField(reason) => WriteError::BadRequest { reason: Some(reason) },
+    })?;
+    let hash = hash.map_err(|_| WriteError::BadRequest { reason: None })?;
     let header = entry::keyed_header(entry::hash_key(key).ok_or(WriteError::BadKey {})?, hash, timeout);
     Ok([&header[..], &encoded].concat().into())
 }

@@ -12,7 +12,7 @@ use crate::support::{LONG_TIMEOUT, in_virtual_time, local_peers, single_host};
 
 /// Defines a build of a shop. Its steps are commands and timers, and each one is noted and sends a mail.
 macro_rules! build {
-    ($name:ident, steps: [$($step:ident),*], limit: $limit:expr, timers: { $($timers:tt)* }, version: $version:expr) => {
+    ($name:ident, steps: [$($step:ident),*], limit: $limit:expr, timers: { $($timers:tt)* } $(unmanaged $unmanaged:tt)?, version: $version:expr) => {
         mod $name {
             use actix::Message;
 
@@ -70,13 +70,14 @@ macro_rules! build {
                 commands { step: Step }
                 queries { show: Show }
                 timers { $($timers)* }
+                $(unmanaged $unmanaged)?
                 outboxes { mail: u8 }
                 methods { fn version(&self) -> u32 { $version } }
             });
         }
     };
 }
-build!(first, steps: [Order, Pack, Ship, Cancel, Remind], limit: 2, timers: { ships, cancels }, version: 0);
+build!(first, steps: [Order, Pack, Ship, Cancel, Remind], limit: 2, timers: { ships, cancels } unmanaged { reminders }, version: 0);
 build!(changed, steps: [Remind, Cancel, Ship, Pack, Order], limit: 9, timers: { reminders, cancels, ships }, version: 0);
 build!(gated, steps: [Order, Pack, Ship, Cancel, Remind], limit: 2, timers: { #[since(1)] reminders, ships, cancels }, version: 1);
 

@@ -52,6 +52,10 @@ impl StateMachine for Counted {
     fn apply(&mut self, _: &mut ApplyContext<'_>, _: String) {}
 
     fn query(&self, (): ()) {}
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl Snapshot for Counted {

@@ -44,6 +44,10 @@ impl StateMachine for Ledger {
     fn query(&self, (): ()) -> (u64, u64) {
         (self.sum, self.lines)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl Snapshot for Ledger {
@@ -386,6 +390,10 @@ impl StateMachine for SlowLoader {
 
     fn query(&self, (): ()) -> u64 {
         self.lines
+    }
+
+    fn is_comparable() -> bool {
+        false
     }
 }
 

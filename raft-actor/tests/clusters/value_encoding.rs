@@ -237,6 +237,10 @@ impl StateMachine for CustomSnapshot {
     fn query(&self, (): ()) -> Vec<u64> {
         self.0.clone()
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl Snapshot for CustomSnapshot {

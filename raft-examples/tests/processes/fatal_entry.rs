@@ -80,6 +80,10 @@ impl StateMachine for Words {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         self.file.is_some().then_some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 /// Does not return if this is the fault `abort`, `overflow` or `hang`.

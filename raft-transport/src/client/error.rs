@@ -40,6 +40,14 @@ pub enum RemoteError {
     #[error("the certificate of this client may only read; give it one with the role write")]
     #[non_exhaustive]
     RoleTooLow {},
+    /// The command has a field that is [read but never written](raft_actor::StateMachine#fields-that-are-never-written). Nothing was
+    /// applied. Correct its serde attributes.
+    #[error("the command was not sent: {reason}")]
+    #[non_exhaustive]
+    UnwrittenField {
+        /// Names the field, and says what to do.
+        reason: std::sync::Arc<str>,
+    },
     /// The [build in charge](raft_actor::HostBuilder::one_build_at_a_time) cannot read all of the request. Nothing was applied.
     /// Try again after the rollout.
     #[error(
@@ -161,6 +169,7 @@ impl RequestError for RemoteError {
             | Self::TooManyWaiters {} => true,
             Self::BadRequest {}
             | Self::RoleTooLow {}
+            | Self::UnwrittenField { .. }
             | Self::TooLarge { .. }
             | Self::BadAnswer { .. }
             | Self::Panicked {}
@@ -195,6 +204,7 @@ impl RemoteError {
             Self::Overloaded {}
             | Self::BadRequest {}
             | Self::RoleTooLow {}
+            | Self::UnwrittenField { .. }
             | Self::TooLarge { .. }
             | Self::TooManyWaiters {}
             | Self::KeyReused {}

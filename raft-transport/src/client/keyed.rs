@@ -107,6 +107,7 @@ pub(super) fn convert(error: WriteError) -> RemoteError {
         WriteError::TooManyKeys { .. } => RemoteError::TooManyKeys {},
         WriteError::ResultErased { .. } => RemoteError::ResultErased {},
         WriteError::Panicked { .. } => RemoteError::Panicked {},
+        WriteError::BadRequest { reason: Some(reason), .. } => RemoteError::UnwrittenField { reason },
         _ => RemoteError::BadRequest {},
     }
 }

@@ -293,13 +293,13 @@ impl<S: StateMachine> RemoteClient<S> {
     /// # Errors
     /// See [`RemoteError`]. Check its [`maybe_applied`](RemoteError::maybe_applied) before you retry.
     pub fn write(&self, command: S::Command) -> RemoteAnswer<S::Response> {
-        self.submit_one(ForwardKind::Write, self.encode(command))
+        self.submit_one(ForwardKind::Write, self.encode_command(command))
     }
 
     /// Sends many commands like [`write`](RemoteClient::write), several of them in each message. Returns the outcomes
     /// in the order of the commands.
     pub fn write_many(&self, commands: impl IntoIterator<Item = S::Command>) -> RemoteAnswers<S::Response> {
-        let encoded = commands.into_iter().map(|command| self.encode(command)).collect();
+        let encoded = commands.into_iter().map(|command| self.encode_command(command)).collect();
         RemoteAnswers::new(self.submit_all(ForwardKind::Write, encoded))
     }
 
@@ -373,6 +373,13 @@ impl<S: StateMachine> RemoteClient<S> {
         encoded: Result<bytes::Bytes, RemoteError>,
     ) -> RemoteAnswer<A> {
         self.submit_all(kind, vec![encoded]).pop().expect("one request, one answer")
+    }
+
+    fn encode_command(&self, command: S::Command) -> Result<bytes::Bytes, RemoteError> {
+        self.check_size(remote::encode_command(command).map_err(|error| match error {
+            remote::BadCommand::Malformed(_) => RemoteError::BadRequest {},
+            remote::BadCommand::UnwrittenField(reason) => RemoteError::UnwrittenField { reason },
+        })?)
     }
 
     fn encode<Q>(&self, request: Q) -> Result<bytes::Bytes, RemoteError>

@@ -14,4 +14,5 @@ mod real_clusters;
 mod silent_nodes;
 mod sum_hosts;
 mod tls;
+mod unwritten_fields;
 mod waiting_reads;

@@ -268,6 +268,10 @@ impl StateMachine for DiskRegister {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         Some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl OnDisk for DiskRegister {

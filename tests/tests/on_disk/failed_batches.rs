@@ -50,6 +50,10 @@ impl StateMachine for Letters {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         Some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl OnDisk for Letters {

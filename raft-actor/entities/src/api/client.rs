@@ -224,7 +224,10 @@ impl<E: Entity> EntityRef<E> {
         let key = KeyHash::of(&self.key);
         let timeout = self.entities.timeout;
         let once = self.once.clone().transpose()?;
-        let message = encode_message::<E>(&self.key, command).map_err(|_| EntityError::BadRequest {})?;
+        let message = encode_message::<E>(&self.key, command).map_err(|error| match error {
+            remote::BadCommand::Malformed(_) => EntityError::BadRequest {},
+            remote::BadCommand::UnwrittenField(reason) => EntityError::UnwrittenField { reason },
+        })?;
         check_size(message.len())?;
         Ok(match &self.entities.shared.calls {
             Calls::Host(router, calls) => {

@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 
 use actix::Message;
 use bytes::Bytes;
-use raft_actor::internal::remote;
+use raft_actor::internal::{encode_in_handler, remote};
 use raft_actor::messages::HandlesCommand;
 use raft_actor::{ApplyContext, QueryContext, StateMachine};
 
@@ -13,7 +13,7 @@ use super::changes::ChangeEvent;
 use super::jobs::JobMessage;
 use crate::protocol::{JobId, Key, KeyHash, check_size};
 use crate::shard::scope::{ANSWERING, HandlerScope};
-use crate::shard::types::{Entity, encode_message};
+use crate::shard::types::Entity;
 
 /// A message that the state machine `S` handles as a command.
 pub trait CommandOf<S: StateMachine> {
@@ -65,7 +65,8 @@ pub trait EntityContext: sealed::Sealed {
     /// [set those messages aside](crate::EntityAdmin::set_aside).
     ///
     /// # Panics
-    /// If serde cannot write the message and read it back, or if `E` belongs to another list of entity types.
+    /// If serde cannot write the message and read it back, or if `E` belongs to another list of entity types. In a supervised
+    /// program, also if it has a field that is [never written](StateMachine#fields-that-are-never-written).
     fn send<E: Entity>(&self, key: impl AsRef<str>, message: impl CommandOf<E>);
 
     /// Starts a job, which a [worker](crate::Entities::work) runs at least once, after all earlier jobs of this entity. If the entity handles
@@ -87,13 +88,15 @@ pub trait EntityContext: sealed::Sealed {
     /// result before all hosts know that handler.
     ///
     /// # Panics
-    /// If serde cannot write the message and read it back, or if `M` belongs to another list of entity types.
+    /// If serde cannot write the message and read it back, or if `M` belongs to another list of entity types. In a supervised
+    /// program, also if it has a field that is [never written](StateMachine#fields-that-are-never-written).
     fn start<M: JobMessage>(&mut self, message: M) -> JobId;
 
     /// Adds an event to the [changes](crate::ShardRef::changes) of this entity's shard. It stays there when the entity is deleted.
     ///
     /// # Panics
-    /// If serde cannot write the event and read it back, or if `C` belongs to another list of entity types.
+    /// If serde cannot write the event and read it back, or if `C` belongs to another list of entity types. In a supervised
+    /// program, also if it has a field that is [never written](StateMachine#fields-that-are-never-written).
     fn publish<C: ChangeEvent>(&mut self, event: C);
 
     /// Deletes this entity with its timers when the handler returns. What it has sent still arrives, and workers still get the messages
@@ -119,7 +122,7 @@ pub trait EntityContext: sealed::Sealed {
     fn for_entity(self, key: &str) -> Self;
 }
 
-fn stored(encoded: Result<Bytes, remote::Malformed>, name: &str) -> Bytes {
+fn stored(encoded: Result<Bytes, remote::BadCommand>, name: &str) -> Bytes {
     let encoded = encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"));
     // Members may encode it in other sizes, so none can refuse it.
     if let Err(error) = check_size(encoded.len()) {
@@ -138,7 +141,7 @@ impl EntityContext for ApplyContext<'_> {
         let key = key.as_ref();
         let receiver = type_name::<E>();
         scope.check_types(TypeId::of::<E::Types>(), receiver);
-        match encode_message::<E>(key, message.into_command()) {
+        match encode_in_handler((Key::from(key), E::wrap(message.into_command()))) {
             Ok(encoded) => scope.sent.lock().unwrap_or_else(PoisonError::into_inner).push((KeyHash::of(key), encoded)),
             Err(error) => panic!("a message to {receiver} cannot be sent: {error}"),
         }
@@ -151,14 +154,14 @@ impl EntityContext for ApplyContext<'_> {
         scope.check_types(TypeId::of::<M::Types>(), M::NAME);
         // A restore forgets numbers, but continues above the indexes that were used.
         scope.last_job = index.max(scope.last_job + 1);
-        scope.started.push((M::NAME, scope.last_job, stored(remote::encode_request(message), M::NAME)));
+        scope.started.push((M::NAME, scope.last_job, stored(encode_in_handler(message), M::NAME)));
         JobId(KeyHash::of(&scope.key).shard(scope.shards.max(1)), scope.last_job, origin)
     }
 
     fn publish<C: ChangeEvent>(&mut self, event: C) {
         let scope = HandlerScope::of(self);
         scope.check_types(TypeId::of::<C::Types>(), C::NAME);
-        scope.published.push((C::NAME, stored(remote::encode_request(event), C::NAME)));
+        scope.published.push((C::NAME, stored(encode_in_handler(event), C::NAME)));
     }
 
     fn delete(&mut self) {

@@ -260,7 +260,10 @@ pub mod result_probe {
         where
             E: HandlesCommand<Done<M>>,
         {
-            Some(encode_message::<E>(key, E::wrap_command(done)).map_err(|_| Refusal::Malformed))
+            Some(encode_message::<E>(key, E::wrap_command(done)).map_err(|error| {
+                tracing::error!(job = M::NAME, %error, "the result of a job cannot be encoded");
+                Refusal::Malformed
+            }))
         }
     }
 

@@ -128,6 +128,14 @@ pub enum EntityError {
     )]
     #[non_exhaustive]
     BadRequest {},
+    /// The message has a field that is [read but never written](raft_actor::StateMachine#fields-that-are-never-written). Correct its
+    /// serde attributes.
+    #[error("the message was not sent: {reason}")]
+    #[non_exhaustive]
+    UnwrittenField {
+        /// Names the field, and says what to do.
+        reason: std::sync::Arc<str>,
+    },
     /// The encoded request is too large. Split it.
     #[error("the request takes {bytes} bytes of at most {bytes_max}; split it")]
     #[non_exhaustive]
@@ -199,7 +207,9 @@ impl EntityError {
             Self::Restoring {} => (503, ErrorCode::Restoring),
             Self::HostStopped { .. } => (503, ErrorCode::NodeStopped),
             Self::Remote(_) => (503, ErrorCode::RemoteError),
-            Self::BadRequest {} | Self::BadCursor {} | Self::BadKey {} => (400, ErrorCode::BadRequest),
+            Self::BadRequest {} | Self::UnwrittenField { .. } | Self::BadCursor {} | Self::BadKey {} => {
+                (400, ErrorCode::BadRequest)
+            }
             Self::TooLarge { .. } => (413, ErrorCode::TooLarge),
             Self::KeyReused {} => (422, ErrorCode::KeyReused),
             Self::ResultErased {} => (410, ErrorCode::ResultErased),
@@ -230,6 +240,7 @@ impl EntityError {
             | Self::DiskFull { .. }
             | Self::Restoring {}
             | Self::BadRequest {}
+            | Self::UnwrittenField { .. }
             | Self::TooLarge { .. }
             | Self::Panicked {}
             | Self::NotFound {}

@@ -51,6 +51,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn unshared_clone(&self) -> SharedEntity;
     /// Returns what others may still read.
     fn collections(&self) -> CollectionsWithin;
+    /// Fails if [`encode`](Self::encode) would leave out a field that is read but never written.
+    fn check_written(&self) -> Result<(), String>;
     /// Encodes the entity with its key, for a snapshot or a backup.
     fn encode(self: Arc<Self>, key: Key) -> Result<Bytes, remote::Malformed>;
 }

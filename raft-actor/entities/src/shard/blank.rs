@@ -1,6 +1,7 @@
 //! Recognises a new entity that its first handler has left as it was, so that the shard need not keep it.
 //!
-//! **Nothing is lost**, because an unknown key stands for just that state.
+//! **Nothing is lost**, because an unknown key stands for just that state. No comparison sees a field that is never written, so an
+//! entity with such a field stays.
 //!
 //! **Members agree.** Each compares the same value before and after the handler, so a field that only its build has does not matter. Nor
 //! does the order in a hash table that the handler has rebuilt.
@@ -33,5 +34,6 @@ impl Blank {
         table.get(position).deadline(&state.query_context()).is_none()
             && table.get(position).state_hash() == Some(hash_before)
             && sorted_bytes(table.share(position)).is_some_and(|now| Some(now) == sorted_bytes(table.new_entity()))
+            && table.get(position).check_written().is_ok()
     }
 }

@@ -204,6 +204,10 @@ fn encode_entities(table: &dyn AnyTable, first: u32) -> Result<Vec<Bytes>, Refus
     let mut page = Vec::new();
     let mut bytes = 0;
     for position in first..table.keys().count() {
+        if let Err(error) = table.get(position).check_written() {
+            tracing::error!(entity_type = table.name(), error, "a backup fails, because it would lose values");
+            return Err(Refusal::QueryFailed);
+        }
         let encoded = table.share(position).encode(table.keys().at(position).clone()).ok();
         let encoded = encoded.filter(|encoded| table.decode(encoded).is_ok()).ok_or(Refusal::QueryFailed)?;
         bytes += encoded.len();

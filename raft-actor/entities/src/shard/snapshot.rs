@@ -130,6 +130,7 @@ impl FrozenShard {
         out.write_all(&SECOND_FORMAT)?;
         write_record(&mut out, &encode(sections))?;
         let mut write = |name: &str, key: &Key, entity: SharedEntity| {
+            entity.check_written().map_err(|error| entity_error(name, key, error))?;
             let unwritable =
                 |_| entity_error(name, key, "serde cannot write it and read it back; check its attributes");
             write_record(&mut out, &entity.encode(key.clone()).map_err(unwritable)?)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::{Backlog, Declaration};
-use raft_actor::internal::{CollectionsWithin, is_encoded_size_at_most, remote};
+use raft_actor::internal::{CollectionsWithin, check_written, is_encoded_size_at_most, remote};
 use raft_actor::state_machine::decode_command;
 use raft_actor::{LogIndex, QueryContext, Snapshot};
 use serde::ser::SerializeSeq;
@@ -67,6 +67,10 @@ impl<E: Entity> AnyEntity for E {
 
     fn collections(&self) -> CollectionsWithin {
         CollectionsWithin::of(self)
+    }
+
+    fn check_written(&self) -> Result<(), String> {
+        check_written(self)
     }
 
     fn encode(self: Arc<Self>, key: Key) -> Result<Bytes, remote::Malformed> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_actor::StateMachine;
 use raft_actor::internal::remote;
-use raft_actor::internal::remote::Malformed;
+use raft_actor::internal::remote::BadCommand;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -254,6 +254,6 @@ macro_rules! entities {
 }
 
 /// Encodes a command together with its receiver.
-pub(crate) fn encode_message<E: Entity>(key: &str, command: E::Command) -> Result<Bytes, Malformed> {
-    remote::encode_request((Key::from(key), E::wrap(command)))
+pub(crate) fn encode_message<E: Entity>(key: &str, command: E::Command) -> Result<Bytes, BadCommand> {
+    remote::encode_command((Key::from(key), E::wrap(command)))
 }

@@ -57,7 +57,13 @@ mod old {
         }
     }
 
-    replicated_actor!(Desk { commands { add: Add } queries { show: Show } timers { listed } outboxes { mail: String } });
+    replicated_actor!(Desk {
+        commands { add: Add }
+        queries { show: Show }
+        timers { listed }
+        unmanaged { omitted }
+        outboxes { mail: String }
+    });
     entities!(pub(super) Office { table: Desk });
 }
 

@@ -91,7 +91,7 @@ impl<E: 'static> Message for Events<E> {
 }
 
 macro_rules! build {
-    ($build:ident, version $version:literal, jobs $jobs:literal, $(with $added:ident,)? timers $timers:tt) => {
+    ($build:ident, version $version:literal, jobs $jobs:literal, $(with $added:ident,)? timers $timers:tt $(unmanaged $unmanaged:tt)?) => {
         pub(crate) mod $build {
             use super::*;
 
@@ -182,6 +182,7 @@ macro_rules! build {
                 commands { act: Act, note: Note, $($added: Refund)? }
                 queries { sum: Sum, events: Events<Note> }
                 timers $timers
+                $(unmanaged $unmanaged)?
                 outboxes { jobs: u64 }
                 feeds { events }
                 methods { fn version(&self) -> u32 { $version } }
@@ -191,6 +192,6 @@ macro_rules! build {
     };
 }
 
-build!(first, version 0, jobs 2_000, timers { later });
-build!(second, version 0, jobs 5, with refund, timers { later });
+build!(first, version 0, jobs 2_000, timers { later } unmanaged { unlisted });
+build!(second, version 0, jobs 5, with refund, timers { later } unmanaged { unlisted });
 build!(third, version 1, jobs 5, with refund, timers { #[since(1)] unlisted, later });

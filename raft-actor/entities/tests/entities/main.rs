@@ -27,5 +27,6 @@ mod remote_clients;
 mod results;
 mod storms;
 mod two_builds;
+mod unwritten_fields;
 mod upgrades;
 mod workers;

@@ -140,6 +140,10 @@ impl StateMachine for FakeDurableMachine {
     fn durable_through(&self) -> Option<LogIndex> {
         Some(LogIndex::new(7))
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 #[test]

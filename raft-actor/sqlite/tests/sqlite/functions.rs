@@ -197,3 +197,17 @@ async fn stored_calls_are_replayed_and_printed() {
         cluster.hosts.shut_down().await;
     }
 }
+
+#[actix_rt::test]
+async fn argument_that_is_never_written_refuses_the_call() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct User {
+        #[serde(skip_serializing)]
+        hash: Option<String>,
+    }
+    const ADD: Function<User, Option<String>> = Function::new("add", |_, user| Ok(user.hash));
+    let cluster = Cluster::of_three(|directory: &Path| Ok(shop(directory)?.with_function(ADD))).await;
+    let call = ADD.with(User { hash: Some("h4sh".to_owned()) });
+    assert_refused(cluster.any().call(call).await, "the field `hash` of `User` is read but never written");
+    cluster.hosts.shut_down().await;
+}

@@ -34,6 +34,10 @@ impl StateMachine for Counter {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         self.0.on_disk()
     }
+
+    fn digest(&self) -> Option<raft_actor::Digest> {
+        self.0.digest()
+    }
 }
 
 impl Snapshot for Counter {

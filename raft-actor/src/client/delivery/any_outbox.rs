@@ -13,7 +13,8 @@ use super::worker::{Attempt, Worker};
 use crate::callers::{ReadError, WriteError};
 use crate::client::waiting_read::encode_query;
 use crate::client::{RaftClient, RequestError};
-use crate::collections::{AskOutbox, Delivery, OutboxName, OutboxStatus, OutboxStep};
+use crate::collections::{AskOutbox, Delivery, OutboxName, OutboxStatus, OutboxStep, Retry};
+use crate::encoding::unwritten::{self, UnwrittenField};
 use crate::encoding::{encode_request, variant_of, write_to_exact_buffer};
 use crate::messages::{HandlesCommand, HandlesQuery};
 
@@ -78,6 +79,14 @@ pub(super) fn stored_name<S: HandlesCommand<OutboxStep<M>>, M: 'static>(host: &d
     Some(if host.actor_field().is_some() { OutboxName::Nested(name) } else { OutboxName::OfRoot(name) })
 }
 
+/// A message loses this field on its way from another node. A worker that handled it would remove the last copy of the value.
+fn refuse_attempt(field: Box<UnwrittenField>) -> Attempt {
+    Box::pin(async move {
+        tracing::error!(%field, "a message of an outbox waits for a corrected build");
+        Some(Err(Retry))
+    })
+}
+
 fn full_name(host: &dyn DeliveryHost, outbox: &str) -> String {
     host.actor_field().map_or_else(|| outbox.to_owned(), |field| format!("{field}.{outbox}"))
 }
@@ -94,12 +103,18 @@ where
     }
 
     fn step(&self, step: OutboxStep<()>) -> BoxFuture<'_, Result<Option<Claimed>, Failed>> {
-        let response = self.client.call(step.cast::<M>());
+        let response = self.client.apply_once(S::wrap_command(step.cast::<M>()));
         Box::pin(async move {
-            Ok(response.await.map_err(erase)?.map(|delivery| Claimed {
+            let response = response.await.map_err(erase)?;
+            let checked = unwritten::check(&response);
+            let claimed = S::unwrap_response(response).ok_or_else(|| erase(C::WriteError::malformed(true)))?;
+            Ok(claimed.map(|delivery| Claimed {
                 delivery: delivery.without_message(),
                 job: self.host.job_of(&delivery.message),
-                attempt: self.worker.attempt(Delivery { outbox: self.stored_name.clone(), ..delivery }),
+                attempt: match checked {
+                    Ok(()) => self.worker.attempt(Delivery { outbox: self.stored_name.clone(), ..delivery }),
+                    Err(field) => refuse_attempt(field),
+                },
             }))
         })
     }

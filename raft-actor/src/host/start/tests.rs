@@ -39,6 +39,10 @@ impl StateMachine for EmptyDiskMachine {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         Some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl OnDisk for EmptyDiskMachine {

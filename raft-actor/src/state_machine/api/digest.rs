@@ -33,7 +33,7 @@ type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 ///
 /// | case | what happens |
 /// |---|---|
-/// | A state has a handwritten `Snapshot` or is on disk, and has no digest | Nothing is compared |
+/// | A state has no digest, and [declares that](StateMachine::is_comparable) | Nothing is compared |
 /// | A program that is not strict reads a clock in `apply` | Members that differ have never agreed on a state, so their replays are not checked. If they do agree, for example on whole seconds, each new build counts as a changed rule. So leave the time out of a [lenient](Self::lenient) digest |
 /// | `skip_serializing_if` leaves a field out in only one of two builds | After a crash, a difference in the other values of that field proves nothing, so the member warns and continues |
 /// | The digest is [`of_bytes`](Self::of_bytes), or the state has more than 4 096 paths of fields | A different digest of another build proves nothing, so the member warns and continues. After a clean stop, a state that serde saves is still checked |

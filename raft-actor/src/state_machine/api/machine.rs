@@ -89,6 +89,29 @@ use super::view::View;
 /// | a response or an answer | the caller gets an error. If the request was a command, it has still been applied |
 /// | the state | the member takes no snapshot, and keeps its log |
 ///
+/// # Fields that are never written
+/// A field that serde reads but never writes, as with `#[serde(skip_serializing)]`, would lose its values. So the library refuses it as it
+/// refuses the values above, and the error names the field. Only a value that contains the field's struct is refused, and never a command
+/// that is in the log. Queries, responses and answers may have such fields, and `skip_serializing_if` is always allowed.
+///
+/// If the field is meant to keep no value, for example because it only reads the data of an earlier release, declare that with an alias of
+/// `unwritten:` and its stored name:
+///
+/// ```
+/// #[derive(serde::Serialize, serde::Deserialize)]
+/// struct User {
+///     #[serde(default, skip_serializing, alias = "unwritten:nickname")]
+///     nickname: String,
+/// }
+/// ```
+///
+/// Serde hides the following fields from the library, so only [a test](crate::state_machine::assert_survives_snapshot) finds their loss:
+///
+/// - a field with `#[serde(skip)]`, or one without a name;
+/// - a field in an `untagged` enum, in a struct with a flattened field, or within a flattened field;
+/// - within an enum with `tag`, a field whose type accepts no empty value, such as `None`, 0 or an empty text;
+/// - a field that is more than 64 levels deep, or behind the eighth element of a tuple.
+///
 /// # The first state
 /// The group's first leader writes the first state into the log, so that a later build with another `Default` changes nothing. A
 /// member loads that state, or the state of its last clean stop, only if it finds a difference, because loading resets the fields
@@ -335,10 +358,17 @@ pub trait StateMachine: Snapshot + Send + 'static {
     ///
     /// No command is applied during this call, as during [`freeze`](Snapshot::freeze). The hash is computed on another thread.
     /// The members compare their digests [from time to time](crate::HostBuilder::check_state_every), and
-    /// [on request](crate::RaftAdmin::check_state). If this returns `None` at the start and serde does not save the state, they
-    /// never do.
+    /// [on request](crate::RaftAdmin::check_state). A state with a handwritten [`Snapshot`], or on disk, does not start if
+    /// this returns `None`, unless it [declares that it cannot be compared](Self::is_comparable).
     fn digest(&self) -> Option<Digest> {
         None
+    }
+
+    /// Return `false` to declare that the members cannot compare this state, so that it starts without a [digest](Self::digest). Nothing
+    /// then notices if their states differ. A state that has a digest, also that of serde, is compared in any case. A state machine that
+    /// wraps another one has to pass both methods on.
+    fn is_comparable() -> bool {
+        true
     }
 
     /// Returns the machine itself if it keeps its state on a disk of its own. Such a machine stores the framework's

@@ -15,7 +15,7 @@ use super::snapshot::Snapshot;
 ///
 /// #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 /// struct User {
-///     #[serde(skip_serializing)] // This hides the field from snapshots too.
+///     #[serde(skip)] // This hides the field from snapshots too.
 ///     password_hash: Option<String>,
 /// }
 ///
@@ -79,7 +79,7 @@ mod tests {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     struct User {
         email: String,
-        #[serde(skip_serializing)]
+        #[serde(skip)]
         password_hash: Option<String>,
     }
 

@@ -57,8 +57,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///    that an active follower still needs, up to `log_tail_bytes_max`, so that a follower that lags a little needs no snapshot. A
 ///    new build drops these entries at its start, so that no other member applies them by changed rules.
 ///
-/// The verification warns once of each field that is read but never written, as with `skip_serializing`. It cannot see such a field in or
-/// below a struct with a flattened field, or in an enum with `tag` or `untagged`. [A test](crate::state_machine::assert_survives_snapshot) can.
+/// `save` fails if the state has a field that is [read but never written](crate::StateMachine#fields-that-are-never-written).
 ///
 /// A node without a data directory keeps its snapshots in memory. A node that takes no regular snapshots takes one only when its
 /// disk is short of space. It warns when its log has 100 000 entries or 1 GiB, and each time that the log has doubled after that.
@@ -114,7 +113,7 @@ pub trait Snapshot: Sized {
     /// priority, which threads that it starts inherit.
     ///
     /// # Errors
-    /// If `out` fails, or if the state cannot be encoded.
+    /// If `out` fails, or if the state cannot be encoded without a loss.
     fn save(frozen: Self::Frozen, out: &mut dyn Write) -> io::Result<()>;
 
     /// Replaces the state by a saved one. Runs either before the state machine's actor starts, or on another thread
@@ -179,6 +178,9 @@ where
     }
 
     fn save(mut frozen: T, out: &mut dyn Write) -> io::Result<()> {
+        // Every copy of a state begins here, so none exists without these values: no snapshot, verified or not, no state of a stop,
+        // and no backup. Only a snapshot lets a member delete entries, so the log keeps the commands that have made the values.
+        encoding::unwritten::check(&frozen).map_err(|field| io::Error::other(field.in_state()))?;
         encoding::write_state(&mut frozen, out)
     }
 

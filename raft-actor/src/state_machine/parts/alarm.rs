@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::clock::{deadline_millis, unix_millis};
 use crate::contained_panics::contain_panic;
-use crate::encoding::{encode_request, write_to_exact_buffer};
+use crate::encoding::{encode_command, write_to_exact_buffer};
 use crate::revision;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::panics::panic_message;
@@ -60,7 +60,7 @@ pub(crate) fn due_alarm<S: StateMachine>(
         let (deadline, command) = (const { S::HOOKS.alarm_at })(machine, ctx, time)?;
         let framed = write_to_exact_buffer(|out| {
             entry::write_plain_header(out);
-            encode_request(command, out)
+            encode_command(command, out)
         });
         let unusable =
             |error: &_| tracing::error!(%error, "the command of the alarm cannot be encoded; it is not written");

@@ -104,6 +104,10 @@ impl StateMachine for OnlyRecords {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         Some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl OnDisk for OnlyRecords {

@@ -35,6 +35,10 @@ impl StateMachine for Probed {
     }
 
     fn query(&self, (): ()) {}
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl Snapshot for Probed {

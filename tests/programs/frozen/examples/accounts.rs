@@ -126,6 +126,10 @@ impl StateMachine for Accounts {
     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
         Some(self)
     }
+
+    fn is_comparable() -> bool {
+        false
+    }
 }
 
 impl OnDisk for Accounts {

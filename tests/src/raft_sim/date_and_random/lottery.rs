@@ -128,7 +128,7 @@ impl<const HAS_DATES: bool> Answer<Last> for Lottery<HAS_DATES> {
     }
 }
 
-replicated_actor!(Lottery<false> { commands { sell: Sell } queries { last: Last } timers { timers } });
+replicated_actor!(Lottery<false> { commands { sell: Sell } queries { last: Last } timers { timers } unmanaged { dates } });
 replicated_actor!(Lottery<true> {
     commands { sell: Sell, remind: Remind, forget: Forget }
     queries { last: Last, reminders: AllReminders }

@@ -68,9 +68,9 @@ macro_rules! till {
             bookings: Vec<Booking>,
             memo: String,
             /// Together with `tokens`, these are the till's chips. A stored till has at most one of the two.
-            #[serde(default, deserialize_with = "chips::decode_old_name")]
+            #[serde(default, deserialize_with = "chips::decode_old_name", alias = "unwritten:chips")]
             chips: usize,
-            #[serde(default, deserialize_with = "chips::decode_new_name")]
+            #[serde(default, deserialize_with = "chips::decode_new_name", alias = "unwritten:tokens")]
             tokens: usize,
             #[serde(default)]
             receipts: Outbox<u64>,

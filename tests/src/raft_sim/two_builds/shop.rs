@@ -84,7 +84,12 @@ macro_rules! shop {
 pub(super) mod old {
     shop!(steps: [Pack, Ship, Cancel, Remind], limit: 4, fields: {});
 
-    replicated_actor!(Shop { commands { order: Order } timers { ships, cancels } outboxes { mail: u64 } });
+    replicated_actor!(Shop {
+        commands { order: Order }
+        timers { ships, cancels }
+        unmanaged { reminders }
+        outboxes { mail: u64 }
+    });
 
     impl Shop {
         pub(super) fn digest(&self) -> u64 {
@@ -204,6 +209,10 @@ impl StateMachine for AnyBuild {
 
     fn version(&self) -> u32 {
         either!(self, shop => shop.version())
+    }
+
+    fn is_comparable() -> bool {
+        false
     }
 }
 

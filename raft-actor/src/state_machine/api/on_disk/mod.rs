@@ -47,7 +47,7 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 /// | [`Snapshot::freeze`](crate::Snapshot::freeze) | begin a read transaction |
 /// | [`Snapshot::save`](crate::Snapshot::save) | write the data that this read transaction sees |
 /// | [`load`] | replace all data with the snapshot's data. It need not preserve the records, and a `commit` follows it |
-/// | [`StateMachine::digest`](crate::StateMachine::digest), optional | begin a read transaction, and hash its rows. Without a digest, the members are not compared |
+/// | [`StateMachine::digest`](crate::StateMachine::digest) | begin a read transaction, and hash its rows. If that is impossible, [declare it](crate::StateMachine::is_comparable) |
 /// | [`StateMachine::reader`](crate::StateMachine::reader), optional | answer queries on other threads, beside the commands |
 ///
 /// If you roll back a handler that panics, call [`MachineStart::offer_to_undo_panics`] in [`on_start`](OnDisk::on_start), and
@@ -123,6 +123,10 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 ///
 ///     fn query(&self, (): ()) -> u64 {
 ///         self.value
+///     }
+///
+///     fn digest(&self) -> Option<raft_actor::Digest> {
+///         Some(raft_actor::Digest::of(self.value))
 ///     }
 ///
 ///     fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {

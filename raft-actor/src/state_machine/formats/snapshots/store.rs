@@ -1,6 +1,5 @@
 //! Stores the snapshots of one group.
 
-use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +20,6 @@ use super::preload::{self, LoadState};
 use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
 use super::unverified::{UnverifiedFile, WatchedReader};
 use crate::builds::Release;
-use crate::encoding::unwritten::{self, UnwrittenField};
 use crate::log_storage::disk::{Disk, DiskFile, GradualSync};
 use crate::log_storage::machine_space::MachineSpace;
 use crate::log_storage::{LogCounters, ReleaseSpace};
@@ -58,8 +56,6 @@ pub(super) struct StoreState {
     machine_space: OnceLock<Arc<MachineSpace>>,
     /// How long the last snapshot of this run took to write.
     last_save_time: Mutex<std::time::Duration>,
-    /// The fields of which [`SnapshotStore::read_back`] has warned.
-    unwritten_fields: Mutex<BTreeSet<UnwrittenField>>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -156,7 +152,7 @@ impl StoreState {
 /// Writes the content of a snapshot.
 type WriteContent<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
 /// Reads a new snapshot back to verify it, before it replaces the older ones.
-pub(crate) type VerifyContent<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
+type VerifyContent<'a> = Box<dyn FnOnce(&mut dyn Read) -> Result<(), SnapshotError> + 'a>;
 
 impl SnapshotStore {
     /// Opens a directory, and creates it if needed. Verifies the newest snapshot, and removes files that a crash has
@@ -253,7 +249,6 @@ impl SnapshotStore {
             load_state: Mutex::default(),
             machine_space: OnceLock::new(),
             last_save_time: Mutex::default(),
-            unwritten_fields: Mutex::default(),
         };
         Self { shared: Arc::new(shared), keeps_unverified_of: None }
     }
@@ -385,8 +380,8 @@ impl SnapshotStore {
         sync.end(file.as_ref()).map_err(io_error("sync", path))?;
         let written = SnapshotFile::new(id, meta.clone(), path.clone(), shared.group, file);
         let mut has_read_failed = false;
-        let check = |inner: &mut dyn Read| check(&mut WatchedReader { inner, has_failed: &mut has_read_failed });
-        if let Err(error) = self.read_back(&written, Box::new(check)) {
+        let checked = check(&mut WatchedReader { inner: &mut self.body(&written), has_failed: &mut has_read_failed });
+        if let Err(error) = checked {
             shared.check_open()?;
             // An error of the disk shows no flaw of the state.
             if !has_read_failed {
@@ -398,23 +393,6 @@ impl SnapshotStore {
         let published = shared.publish(path, id, meta.clone(), file)?;
         temporary.path = None;
         Ok(published)
-    }
-
-    /// Verifies a file that was just written, and warns once of each field that its state has lost by never writing it.
-    pub(crate) fn read_back(&self, file: &SnapshotFile, check: VerifyContent<'_>) -> Result<(), SnapshotError> {
-        let (checked, fields) = unwritten::during(|| check(&mut self.body(file)));
-        for field in fields {
-            if lock(&self.shared.unwritten_fields).insert(field.clone()) {
-                tracing::warn!(
-                    "the field `{}` of `{}` is read but never written, so each snapshot loses its values, and a restart resets them. If \
-                     the state needs them, remove #[serde(skip_serializing)], and answer queries with another type. Ignore this if the \
-                     field only reads old data",
-                    field.names.join("` or `"),
-                    field.owner
-                );
-            }
-        }
-        checked
     }
 
     /// Opens a received snapshot for reading, without adopting it.

@@ -159,27 +159,3 @@ fn closed_store_renames_and_removes_no_file() {
     drop(before);
     assert_eq!(names(process.as_ref()), [newer.id().final_name(), sent.id().name_while_receiving()]);
 }
-
-#[test]
-fn field_that_is_never_written_gets_one_warning_with_its_name() {
-    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-    struct User {
-        #[serde(skip_serializing)]
-        #[allow(dead_code, reason = "only serde reads it")]
-        password_hash: Option<String>,
-    }
-    let store = SnapshotStore::in_memory(GROUP);
-    let warnings = raft_test_support::warnings::Warnings::default();
-    let _collecting = tracing::subscriber::set_default(warnings.clone());
-    for index in 1..=3 {
-        let fill = |out: &mut dyn std::io::Write| <Vec<User> as crate::Snapshot>::save(vec![User::default(); 2], out);
-        let check = |saved: &mut dyn std::io::Read| {
-            <Vec<User> as crate::Snapshot>::check_saved(saved)
-                .map_err(|source| SnapshotError::Machine { action: "read back", source })
-        };
-        store.write_checked(&meta(index), 1, fill, check).unwrap();
-    }
-    let warnings = warnings.0.lock().unwrap();
-    assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].contains("the field `password_hash` of `User` is read but never written"), "{warnings:?}");
-}

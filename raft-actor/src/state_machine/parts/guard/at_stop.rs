@@ -76,7 +76,8 @@ pub(super) fn freeze_state(setup: &GuardSetup, record: &Record, machine: &dyn Gu
         let write = |(format, write)| {
             catch_panic(|| {
                 let id = files.write_stop_state(&meta, format, write)?;
-                files.read_back(&files.open_stop_state(id)?, Box::new(check)).map(|()| id)
+                let file = files.open_stop_state(id)?;
+                check(&mut files.body(&file)).map(|()| id)
             })
         };
         match frozen.map(write) {

@@ -7,7 +7,7 @@ use raft_actor_core::{Entries, LogIndex, LogPosition};
 use super::disposal::dispose;
 use super::handlers::{FailedWork, Handlers};
 use super::panic_log::PanicLog;
-use super::silence::silently;
+use super::silence::{catching_up, silently};
 use super::watch::HandlerWatch;
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::parts::apply_note::HandlerNotes;
@@ -67,7 +67,7 @@ impl OwnedFork {
         if entries.last_position().is_none_or(|last| last.index <= self.position().index) {
             return true;
         }
-        let is_applied = matches!(self.attempt(entries, &mut None, false), Attempt::Applied);
+        let is_applied = matches!(catching_up(|| self.attempt(entries, &mut None, false)), Attempt::Applied);
         let has_panicked = !self.handlers().take_undone().is_empty();
         self.handlers().clear_reports();
         is_applied && !has_panicked

@@ -30,4 +30,4 @@ pub(crate) use handlers::{Handlers, Supervision};
 pub(crate) use marking::{HandlerPanic, Purpose, Rehearse, Rehearsed};
 pub(crate) use panic_log::{PanicLog, PanicOutput, warn_if_panics_abort};
 pub(crate) use rehearsal::Rehearser;
-pub(crate) use silence::is_rehearsing;
+pub(crate) use silence::{is_rehearsing, is_rehearsing_new_entries};

@@ -17,6 +17,7 @@ use crate::state_machine::parts::apply_span::ApplySpan;
 
 thread_local! {
     static IS_REHEARSING: Cell<bool> = const { Cell::new(false) };
+    static IS_CATCHING_UP: Cell<bool> = const { Cell::new(false) };
     static PLACE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
@@ -24,6 +25,19 @@ static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(NoOutput));
 
 pub(crate) fn is_rehearsing() -> bool {
     IS_REHEARSING.get()
+}
+
+/// Returns whether a fork applies entries that are not in the log yet, so that a panic can still refuse them.
+pub(crate) fn is_rehearsing_new_entries() -> bool {
+    is_rehearsing() && !IS_CATCHING_UP.get()
+}
+
+/// Runs work that gives a fork entries of the log. It must not panic.
+pub(super) fn catching_up<T>(work: impl FnOnce() -> T) -> T {
+    IS_CATCHING_UP.set(true);
+    let outcome = work();
+    IS_CATCHING_UP.set(false);
+    outcome
 }
 
 /// The text of a panic, and its place unless the program has replaced the hook.
