@@ -11,6 +11,18 @@ tests:
       - expr: count(ALERTS{alertname="Disk does not answer",alertstate="firing"}) or vector(0)
         eval_time: 5m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: a file that is written again, and one that stays lost
+    interval: 15s
+    input_series:
+      - {series: 'raft_lost_files{cluster="c",node="1"}', values: 0 2 0x10}
+      - {series: 'raft_lost_files{cluster="c",node="2"}', values: 0 1x11}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="File lost",alertstate="firing"}) or vector(0)
+        eval_time: 15s
+        exp_samples: [{labels: '{}', value: 0}]
+      - expr: count(ALERTS{alertname="File lost",alertstate="firing"}) or vector(0)
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: a snapshot that fails while the log is short
     interval: 15s
     input_series:

@@ -233,6 +233,13 @@ groups:
         annotations:
           summary: "A handler has panicked on node {{ $labels.node }} of {{ $labels.cluster }}. Its log names it."
           what_to_do: docs/reference/METRICS.md#handler-panics
+      - alert: File lost
+        expr: raft_lost_files > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.node }} of {{ $labels.cluster }} has lost a file that its next start needs. Keep it running."
+          what_to_do: docs/reference/METRICS.md#file-lost
       - alert: Snapshot fails
         expr: raft_snapshot_failing == 1
         for: 0s

@@ -61,6 +61,7 @@ export const ALERTS = new Map(
       (m) => m.increase("raft_handler_panics_total", 10 * MINUTE) > 0,
       "Calls fail, or messages and timers wait. The node's log names the handler.",
     ],
+    "File lost": [(m) => m("raft_lost_files") > 0, "Keep the node running. raftctl can-stop says what to do."],
     "Snapshot fails": [(m) => m("raft_snapshot_failing") === 1, "The log grows. raftctl status says why."],
     "No snapshots": [lacksSnapshot, "The log grows. Check the free space, and try raftctl snapshot."],
     "Rollout unfinished": [

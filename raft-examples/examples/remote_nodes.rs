@@ -84,6 +84,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
             }
         }
 
+        // A read would wait for the other nodes, which may not have been started yet.
+        if raft.status().last_applied.get() == 0 {
+            continue;
+        }
         for line in raft.read_local(lines_shown).await? {
             println!("{line}");
             lines_shown += 1;

@@ -81,7 +81,8 @@ pub(super) async fn start(
     let bind = move || transport(&of_transport.0, &of_transport.1, &of_transport.2);
     let http_options = options.host.http(application.host_context(1));
     let build = move || host_builder(&of_host.0, &of_host.1);
-    let slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
+    let mut slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
+    slot.files_of_operator = named_files(&options);
     let running = slot.watch_node();
     let discover = move || running.borrow().as_ref().map(|node| announced_urls(&node.admin)).unwrap_or_default();
     let page = options.readers.page(options.http_peers.iter().cloned(), options.allow_chaos).discover_nodes(discover);
@@ -106,6 +107,22 @@ pub(super) async fn start(
     let has_front_ends = !options.readers.allowed_origins.is_empty();
     let node = ServedNode { slot: Arc::new(slot), listener, page, certificates, host_names, has_front_ends };
     Serving::new(&application, vec![node], log, access, http_options, signals).map(Some)
+}
+
+/// Returns the files that the options name. A pipe is none, because each start gets another one.
+fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
+    let Node { source, access, tls, https, .. } = options;
+    let named = [
+        &source.config,
+        &access.tokens,
+        &tls.secret,
+        &tls.tls_ca,
+        &tls.tls_cert,
+        &tls.tls_key,
+        &https.https_cert,
+        &https.https_key,
+    ];
+    named.into_iter().flatten().filter(|path| path.is_file()).cloned().collect()
 }
 
 fn http_scheme(options: &Node) -> &'static str {

@@ -1,9 +1,11 @@
 //! Starts and stops a single node, while the other nodes of the same process continue.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
+use raft_actor::internal::{ProgramFile, watch_file};
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, StopReason};
 use raft_transport::Tcp;
@@ -15,6 +17,7 @@ use super::failure::Failure;
 use super::fault_switch::FaultSwitch;
 use super::history::History;
 use super::service::{ApplicationPort, Founding, NodePlace, StartedNode, TaskFuture};
+use crate::data_dir::{PROGRAM_FILE, write_record};
 use crate::http::bodies::NodeCondition;
 
 /// A fault that a user can cause or undo on a node, for demonstrations and tests.
@@ -61,6 +64,8 @@ pub(super) struct NodeSlot {
     pub(super) dropped_messages: AtomicU64,
     /// How to begin with new data. Only a node of `dev` has that advice.
     pub(super) fresh_start_advice: Option<Arc<str>>,
+    /// The files that the options name, and that each start of the process reads.
+    pub(super) files_of_operator: Vec<PathBuf>,
 }
 
 impl NodeSlot {
@@ -86,6 +91,7 @@ impl NodeSlot {
             history: Arc::default(),
             dropped_messages: AtomicU64::new(0),
             fresh_start_advice: None,
+            files_of_operator: Vec::new(),
         }
     }
 
@@ -153,10 +159,22 @@ impl NodeSlot {
             Some(switch) => host.transport(switch.wrap_transport(tcp)),
             None => host.transport(tcp),
         };
-        self.node.send_replace(Some(service.start(host, self.place.clone(), launch).await?));
-        // Ignore an error, because a node has to start on a full disk, too.
-        let _ = crate::data_dir::write_record(&self.application.record_text(), &self.place.data_dir);
+        let started = service.start(host, self.place.clone(), launch).await?;
+        self.keep_files(&started.admin);
+        self.node.send_replace(Some(started));
         Ok(())
+    }
+
+    /// Writes the record of the program, and lets the node look for the files of its next start.
+    fn keep_files(&self, node: &RaftAdmin) {
+        let record = self.application.record_text();
+        // Ignore an error, because a node has to start on a full disk, too.
+        if write_record(&record, &self.place.data_dir).is_ok() {
+            watch_file(node, ProgramFile::Own { name: PROGRAM_FILE, content: format!("{record}\n").into_bytes() });
+        }
+        for path in &self.files_of_operator {
+            watch_file(node, ProgramFile::OfOperator(path.clone()));
+        }
     }
 
     /// Returns the application's own port, if it has one.

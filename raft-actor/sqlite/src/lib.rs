@@ -53,6 +53,7 @@ mod machine;
 mod math;
 mod misfit;
 mod old_rules;
+mod own_files;
 mod preambles;
 mod purge;
 mod readers;

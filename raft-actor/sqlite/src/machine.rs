@@ -22,6 +22,7 @@ use crate::errors::{Failure, error};
 use crate::functions::Moment;
 use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::old_rules::{self, RuleSet};
+use crate::own_files::OwnFiles;
 use crate::preambles::{check_keys, create, millis, unix_ms};
 use crate::purge::PurgeState;
 use crate::readers::Readers;
@@ -75,16 +76,7 @@ pub struct Sqlite {
     deferred: Vec<(Plan, Vec<Statement>, Records)>,
     pub(crate) purge: PurgeState,
     pub(crate) space: Arc<Space>,
-    _lock: DirectoryLock,
-}
-
-struct DirectoryLock(File);
-
-impl Drop for DirectoryLock {
-    /// Closing the file would not do, because a child process that is just starting has it open too.
-    fn drop(&mut self) {
-        drop(self.0.unlock());
-    }
+    pub(crate) files: OwnFiles,
 }
 
 impl Sqlite {
@@ -101,10 +93,7 @@ impl Sqlite {
     pub fn open(directory: impl Into<PathBuf>, schema: &str) -> io::Result<Self> {
         let directory = std::path::absolute(directory.into())?;
         fs::create_dir_all(directory.join(COPIES))?;
-        let lock = File::create(directory.join("lock"))?;
-        lock.try_lock().map_err(|error| {
-            io::Error::other(format!("{} is in use by another process: {error}", directory.display()))
-        })?;
+        let mut files = OwnFiles::lock(&directory)?;
         // A crash may have left copies behind.
         fs::remove_dir_all(directory.join(COPIES)).and_then(|()| fs::create_dir(directory.join(COPIES)))?;
         let file = directory.join(FILE);
@@ -113,6 +102,7 @@ impl Sqlite {
         damage.check_if_marked(&file)?;
         create_if_empty(&file, schema, &damage)?;
         let writer = Writer::open(file.clone(), Setup::default()).map_err(|error| damage.describe(error))?;
+        files.remember(&directory);
         let mut machine = Self {
             readers: Arc::new(Readers::new(file, damage.clone())),
             writer,
@@ -131,7 +121,7 @@ impl Sqlite {
             last_command: None,
             deferred: Vec::new(),
             purge: PurgeState::default(),
-            _lock: DirectoryLock(lock),
+            files,
         };
         machine.read_settings().map_err(|error| machine.damage.describe(error))?;
         machine.check_schema()?;
@@ -359,6 +349,7 @@ impl Sqlite {
         db.prepare_cached("COMMIT")?.execute([]).inspect_err(|_| self.writer.drop_uncommitted())?;
         // The commands are in the database now, whatever fails afterwards.
         records.into_iter().chain(&last_deferred).for_each(Records::report_committed);
+        self.restore_lost_files();
         self.writer.reopen_if_stale()?;
         if std::mem::replace(&mut self.readers_generation, self.writer.generation) != self.writer.generation {
             self.readers.renew(self.flags());

@@ -140,7 +140,7 @@ pub(crate) fn vacuum_into(db: &Connection, file: &Path) -> Result<()> {
     Ok(())
 }
 
-fn copy(from: &Connection, to: &mut Connection, has_space: &dyn Fn() -> bool) -> Result<()> {
+pub(crate) fn copy(from: &Connection, to: &mut Connection, has_space: &dyn Fn() -> bool) -> Result<()> {
     let backup = Backup::new(from, to)?;
     while has_space() {
         match backup.step(PAGES_PER_STEP)? {

@@ -344,8 +344,8 @@ impl WriteError {
 #[non_exhaustive]
 pub enum ReadError {
     /// No leader could be found or reached before the deadline. [`read_local`](crate::RaftHandle::read_local) needs no
-    /// leader, but its answer may be stale.
-    #[error("{}", not_served(stalled_switch.is_some(), no_leader(leader, *is_member, "try again, or ask for a stale answer")))]
+    /// leader once the node has caught up after its start, but its answer may be stale.
+    #[error("{}", not_served(stalled_switch.is_some(), no_leader(leader, *is_member, "try again. A stale read needs no leader once the node has caught up after its start")))]
     #[non_exhaustive]
     NoLeader {
         /// The leader, as far as this node knows.

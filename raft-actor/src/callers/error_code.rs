@@ -90,6 +90,8 @@ error_codes! {
     Disk = "disk",
     /// This node, or too many voters, lack space.
     DiskFull = "disk_full",
+    /// The node has lost a file that its next start needs.
+    FileLost = "file_lost",
     /// The header `Origin` or `Host` is not allowed.
     ForeignPage = "foreign_page",
     /// The host has several groups, and the request names none.

@@ -102,6 +102,15 @@ pub(crate) enum Carried {
     },
     /// The sender has a lower election priority, or stands back. It repeats this while the group is active.
     Precedence(Precedence),
+    /// The receiver is to be stopped. Has it lost a file that its next start needs?
+    AsksLostFile {
+        id: u64,
+    },
+    /// The answer to [`AsksLostFile`](Self::AsksLostFile): what the sender has lost and what to do, if it has lost anything.
+    LostFile {
+        id: u64,
+        loss: Option<String>,
+    },
     /// The sender asks its leader what its clock shows.
     AsksClock {
         id: u64,
@@ -326,6 +335,8 @@ mod tests {
             (Carried::AsksStanding, b"\xacAsksStanding"),
             (Carried::Standing { serves: true, standing: Standing::default(), needs: None },
                 b"\x81\xa8Standing\x82\xa6serves\xc3\xa8standing\x82\xa5trust\xa9Confirmed\xachas_answered\xc2"),
+            (Carried::AsksLostFile { id: 7 }, b"\x81\xacAsksLostFile\x81\xa2id\x07"),
+            (Carried::LostFile { id: 7, loss: Some("x".to_owned()) }, b"\x81\xa8LostFile\x82\xa2id\x07\xa4loss\xa1x"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),
             (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),
                 b"\x81\xa5Speed\x83\xa4disk\x05\xa7machine\x00\xacdeclines_for\x00"),

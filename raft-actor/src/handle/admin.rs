@@ -83,6 +83,8 @@ pub(crate) struct NodeChannels {
     pub(crate) address_rule: Option<AddressRule>,
     /// The disk of the host, or `None` if its log is in memory.
     pub(crate) disk: Option<DiskCheck>,
+    /// `None` if the host has no files that could be lost.
+    pub(crate) file_checks: Option<Arc<crate::log_storage::lost_files::FileChecks>>,
     pub(crate) waiter_limit: WaiterLimit,
     pub(crate) workers: Arc<crate::client::Workers>,
     /// Set when the gateway starts.

@@ -132,13 +132,13 @@ impl ClientQueue {
         self.queue.lease()
     }
 
-    /// Returns whether local reads need a read index too, because they could go back in time.
-    pub(crate) fn is_state_behind_answers(&self) -> bool {
-        self.queue.is_behind_answers().load(Ordering::Relaxed)
+    /// Returns whether local reads need a read index too, because the member's own state is too far behind.
+    pub(crate) fn is_state_behind(&self) -> bool {
+        self.queue.is_state_behind().load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_state_behind_answers(&self, is_behind: bool) {
-        self.queue.is_behind_answers().store(is_behind, Ordering::Release);
+    pub(crate) fn set_state_behind(&self, is_behind: bool) {
+        self.queue.is_state_behind().store(is_behind, Ordering::Release);
     }
 
     /// Closes the queue. `failure` answers the callers in the queue and all later ones. It should say that nothing was

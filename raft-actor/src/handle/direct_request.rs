@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use actix::dev::OneshotSender;
 use actix::prelude::*;
-use raft_actor_core::{LogIndex, Term};
+use raft_actor_core::{LogIndex, NodeId, Term};
 
 use super::{StateCheck, StateCheckError, Status, TakeSnapshotError, WriteBatch};
 use crate::callers::{ReadError, WaitingCallers};
@@ -49,6 +49,12 @@ pub(crate) enum DirectRequest {
     CheckState {
         timeout: Duration,
         answer: OneshotSender<Result<StateCheck, StateCheckError>>,
+    },
+    /// Ask this member whether it has lost a file that its next start needs. Drop the sender unless it says so in time.
+    AskLostFile {
+        node: NodeId,
+        timeout: Duration,
+        loss: OneshotSender<String>,
     },
     /// The member will shut down when the workers have finished.
     AnnounceStop,

@@ -1,9 +1,10 @@
 //! Asks whether the group can do without a node, and changes its members although it cannot.
 
 use raft_actor_core::{ChangeOrigin, DesiredMembership, LogPosition, NodeId, QuorumShortfall};
+use tokio::sync::oneshot;
 
 use super::membership::ChangePurpose;
-use super::{MembershipError, RaftAdmin, StopReason};
+use super::{DirectRequest, MembershipError, RaftAdmin, StopReason};
 
 /// The reason why a node should not be stopped now.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -17,6 +18,15 @@ pub enum CanStopError {
         node: NodeId,
         /// The voters, and why too few of them count.
         shortfall: QuorumShortfall,
+    },
+    /// The node has lost a file that its next start needs, and has not written it again yet. Keep it running.
+    #[error("do not stop node {node} now: {detail}")]
+    #[non_exhaustive]
+    FileLost {
+        /// The node that was to be stopped.
+        node: NodeId,
+        /// Which file it has lost, and what to do.
+        detail: String,
     },
     /// The group has no such member. This is an error, so that a wrong number does not pass for a permission.
     #[error("node {node} is no member of the cluster; check the number. A node that was removed can always be stopped")]
@@ -64,6 +74,8 @@ impl RaftAdmin {
     /// A voter that [cannot apply the log](crate::Status::cannot_apply) counts for the majority, but one voter that can lead has to remain.
     /// If all voters answer that they cannot apply the log, there is no leader, and any one may stop.
     ///
+    /// `node` itself looks for the files that its next start needs, unless it does not answer within an election timeout.
+    ///
     /// # Errors
     /// If stopping the node is not safe, or not known to be.
     ///
@@ -82,7 +94,12 @@ impl RaftAdmin {
     /// ```
     pub fn can_stop(&self, node: NodeId) -> impl Future<Output = Result<(), CanStopError>> + Send + use<> {
         let answer = self.request_membership(DesiredMembership::default(), None, ChangePurpose::AskToStop(node));
+        let (loss, lost) = oneshot::channel();
+        self.node.requests.do_send(DirectRequest::AskLostFile { node, timeout: self.timeout, loss });
         async move {
+            if let Ok(detail) = lost.await {
+                return Err(CanStopError::FileLost { node, detail });
+            }
             answer.await.map(drop).map_err(|error| match error {
                 MembershipError::MajorityAtRisk { shortfall } => CanStopError::MajorityAtRisk { node, shortfall },
                 MembershipError::Outdated {} => CanStopError::NotMember { node },

@@ -54,6 +54,8 @@ impl Metrics {
         if let Some(free) = log.disk_free_bytes {
             self.gauge("raft_disk_free_bytes", "The free space of the log's disk.", free);
         }
+        let lost = node.node.file_checks.as_ref().map_or(0, |checks| checks.lost_count());
+        self.gauge("raft_lost_files", "The files that the node has lost, and that its next start needs.", lost as u64);
         for (name, help, count) in [
             ("raft_log_syncs_total", "Syncs of the log that made writes durable.", log.syncs),
             ("raft_log_writes_total", "Synced writes to the log: appends, votes and compactions.", log.writes),

@@ -433,7 +433,7 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
     /// Returns the shared value through which the node publishes its leader lease to the callers' threads.
     fn lease(&self) -> &SharedLease;
     /// Returns the flag that keeps local reads from the state and from its views.
-    fn is_behind_answers(&self) -> &AtomicBool;
+    fn is_state_behind(&self) -> &AtomicBool;
     /// Reserves queue capacity for requests that another node has forwarded.
     fn admit(&self, amount: RequestCountAndBytes) -> Result<Permit, Failure>;
     /// Returns whether these bytes are a command that [frees space](StateMachine::frees_space).
@@ -478,8 +478,8 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
         self.views.lease()
     }
 
-    fn is_behind_answers(&self) -> &AtomicBool {
-        &self.views.is_behind_answers
+    fn is_state_behind(&self) -> &AtomicBool {
+        &self.views.is_state_behind
     }
 
     fn close(&self, failure: Failure) -> bool {

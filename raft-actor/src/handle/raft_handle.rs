@@ -217,6 +217,9 @@ impl<S: StateMachine> RaftHandle<S> {
     /// Answers a query from the present state of this node. It needs neither a majority nor a round trip. But the
     /// answer may be stale, by any amount if the node is cut off from the leader.
     ///
+    /// A node that has just started or joined [may know no state yet](crate::manual::guide::reads#after-a-start). The read then waits
+    /// until the node has caught up with a leader, and fails at its timeout.
+    ///
     /// With [one build at a time](crate::HostBuilder::one_build_at_a_time), a standby does not serve, so it asks the leader. After
     /// the switch, the node needs the leader until its own state has all that those answers have shown.
     ///

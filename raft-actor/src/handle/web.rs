@@ -123,7 +123,7 @@ impl ResponseError for MembershipError {
     }
 }
 
-/// Responds with status 409 if the node is needed, 404 if it is no member, and 503 if that is not known. The fields are
+/// Responds with status 409 if the node is needed or has lost a file, 404 if it is no member, and 503 if that is not known. The fields are
 /// the same as for a [`WriteError`].
 impl ResponseError for CanStopError {
     fn status_code(&self) -> StatusCode {
@@ -133,6 +133,7 @@ impl ResponseError for CanStopError {
     fn error_response(&self) -> HttpResponse<BoxBody> {
         let (status, error, leader_id) = match self {
             Self::MajorityAtRisk { .. } => (StatusCode::CONFLICT, ErrorCode::MajorityAtRisk, None),
+            Self::FileLost { .. } => (StatusCode::CONFLICT, ErrorCode::FileLost, None),
             Self::NotMember { .. } => (StatusCode::NOT_FOUND, ErrorCode::NotMember, None),
             Self::NoLeader { leader, .. } => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::NoLeader, *leader),
             Self::NoAnswer {} => (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Timeout, None),

@@ -12,6 +12,7 @@ use raft_actor_core::{GroupId, NodeId};
 use tokio::sync::{oneshot, watch};
 
 use super::connect::UnstartedTransport;
+use super::file_watch::FileWatch;
 use super::group_table::GroupTable;
 use super::group_threads::GroupThreads;
 use super::inbound::HostInbound;
@@ -75,6 +76,8 @@ pub(super) struct SharedHostResources {
     pub(super) snapshot_message_bytes_max: u64,
     pub(super) address_rule: Option<AddressRule>,
     pub(super) disk_check: Option<DiskCheck>,
+    /// `None` if the host has no files that could be lost.
+    pub(super) file_checks: Option<Arc<crate::log_storage::lost_files::FileChecks>>,
     pub(super) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     /// The hash of the executable, unless that cannot be read.
     pub(super) executable: Option<u64>,
@@ -137,6 +140,7 @@ impl Actor for HostActor {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         ctx.spawn(Pulses);
+        FileWatch::start(self, ctx);
     }
 }
 

@@ -19,6 +19,7 @@ use litemap::LiteMap;
 use raft_actor_core::{GroupId, LeaseReadSettings, LogIndex, NodeId};
 
 use crate::log_storage::directory::DiskOrigin;
+use crate::log_storage::lost_files::ProgramFile;
 use crate::log_storage::{DataDirectory, Identity, LogError};
 use crate::node::{MembersChanged, PeerIntroduced};
 use crate::transport::{
@@ -508,6 +509,11 @@ impl AdmissionGate {
     /// Returns whether a host is a member of another group than this one.
     pub(crate) fn is_member_of_other_group(&self, group: GroupId, node: NodeId) -> bool {
         self.state().is_member_of_other_group(group, node)
+    }
+
+    /// See [`DataDirectory::restore_lost_files`]. Does nothing once the directory is released.
+    pub(super) fn restore_lost_files(&self, of_program: &[ProgramFile]) -> Result<(), LogError> {
+        self.state().directory.as_mut().map_or(Ok(()), |directory| directory.restore_lost_files(of_program))
     }
 
     /// Releases the data directory, so that another host can open it.

@@ -83,6 +83,8 @@ pub(super) fn assemble(
     }
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
+    // A check completes the log's sync, which must not cut a simulated one short.
+    let watches_files = !opened.home.is_memory() && opened.home.disk.may_lose_files() && clock.takes_no_time();
     let resources = SharedHostResources {
         node,
         cluster: builder.cluster.into(),
@@ -99,6 +101,7 @@ pub(super) fn assemble(
         link_monitor,
         program_name: builder.program_name,
         disk_check: opened.home.disk_check(),
+        file_checks: watches_files.then(Arc::default),
         data_dir: opened.home.path.clone().map(|path| (Arc::clone(&opened.home.disk), path)),
         executable,
         groups,

@@ -30,7 +30,7 @@ use crate::handle::{
     shared_status,
 };
 use crate::latency::GroupLatencies;
-use crate::node::{MemberAddress, MemberStart, StartMember, StopMember};
+use crate::node::{CatchUp, MemberAddress, MemberStart, StartMember, StopMember};
 use crate::state_machine::guard::{GuardSetup, LossWatch, RecentDigests, RecordFile, StateGuard};
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{
@@ -160,6 +160,7 @@ impl HostActor {
             waiter_limit: started.waiter_limit,
             address_rule: self.resources.address_rule,
             disk: self.resources.disk_check.clone(),
+            file_checks: self.resources.file_checks.clone(),
             subscriptions: started.subscriptions,
             events: started.events,
             host: control,
@@ -217,6 +218,11 @@ impl HostActor {
         })
         .with_introductions(decision.introductions.clone());
         debug_assert_eq!(raft.applied(), loaded.covered.position.index, "the loaded state covers the snapshot");
+        // Only the hosts of entities read their directory and their shards locally, and they judge the age of those states themselves.
+        let is_of_entities = config.is_directory() || config.follows_versions;
+        let recorded_limit = past.apply_limit.as_deref().map(ApplyLimit::limit);
+        let catch_up = if is_of_entities { None } else { CatchUp::at_start(&raft, recorded_limit) };
+        machine.queue.set_state_behind(catch_up.is_some());
         let (publisher, status) = shared_status(self.first_status(&raft, &loaded, &machine, &decision.member));
 
         let place = self.group_threads.place_member();
@@ -285,6 +291,7 @@ impl HostActor {
             host: self.links_for(host, place.thread),
             place,
             raft,
+            catch_up,
             permission,
             configured: self.inbound.gate.configuration_index(group),
             machine,

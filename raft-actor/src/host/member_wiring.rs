@@ -46,6 +46,7 @@ pub(super) struct UnwiredMember {
     pub(super) host: HostLinks,
     pub(super) place: MemberPlace,
     pub(super) raft: Raft,
+    pub(super) catch_up: Option<crate::node::CatchUp>,
     pub(super) permission: VotingPermission,
     pub(super) configured: LogIndex,
     pub(super) machine: MachineToStart,
@@ -93,6 +94,7 @@ impl UnwiredMember {
             start: self.start,
             link_monitor: resources.link_monitor.clone(),
             raft: self.raft,
+            catch_up: self.catch_up,
             links,
             machine: addresses,
             log_counters: Arc::clone(&resources.log.counters),
@@ -126,6 +128,7 @@ impl UnwiredMember {
             digests: self.digests,
             check_state_every: config.check_state_every,
             data_dir: resources.data_dir.clone(),
+            file_checks: resources.file_checks.clone(),
             run: self.seed,
         })
     }

@@ -23,6 +23,7 @@
 //! | `labels` | the labels of this host and of the others |
 //! | `joining_hosts` | the hosts that wait to be added to a group |
 //! | `liveness`, `pulse` | tell quiescent groups whether the hosts of their leaders are alive |
+//! | `file_watch` | writes deleted files again that the next start needs |
 //! | `purge` | erases deleted data from the files of all hosts |
 
 mod actor;
@@ -35,6 +36,7 @@ mod cluster_conflicts;
 mod connect;
 mod date_options;
 pub(crate) mod extension;
+mod file_watch;
 mod forgotten_peers;
 mod group_error;
 mod group_lifecycle;

@@ -4,7 +4,7 @@
 mod options;
 mod values;
 
-pub use options::{accept_any_replay, mark_snapshot_every_as_default};
+pub use options::{accept_any_replay, mark_snapshot_every_as_default, watch_file};
 pub use values::{
     check_written, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most, nest, nested,
 };
@@ -19,6 +19,7 @@ pub use crate::host::group_options::founded_by_majority;
 pub use crate::host::salvage::SalvagedState;
 pub use crate::log_storage::directory::DataDirectory;
 pub use crate::log_storage::identity::Identity;
+pub use crate::log_storage::lost_files::ProgramFile;
 pub use crate::remedy::Remedy;
 pub use crate::state_machine::apply_span::ApplySpan;
 pub use crate::state_machine::date_and_random::DateAndSeed;

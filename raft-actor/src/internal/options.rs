@@ -16,3 +16,10 @@ pub fn mark_snapshot_every_as_default(mut host: HostBuilder) -> HostBuilder {
     host.member.builds.is_snapshot_interval_chosen = Some(false);
     host
 }
+
+/// Lets the host of a node look for a further file that its next start needs.
+pub fn watch_file(node: &crate::RaftAdmin, file: super::ProgramFile) {
+    if let Some(checks) = &node.node.file_checks {
+        checks.add(file);
+    }
+}

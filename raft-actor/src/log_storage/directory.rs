@@ -231,5 +231,6 @@ fn refuse_unless_unused(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
 
 mod backup_restore;
 mod log_owner;
+mod lost_files;
 #[cfg(test)]
 mod tests;

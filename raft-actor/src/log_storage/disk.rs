@@ -147,6 +147,11 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether other programs can delete files, so that a host has to look for its own now and then. The default returns `false`.
+    fn may_lose_files(&self) -> bool {
+        false
+    }
+
     /// Gives a file that never changes a second name, so that it remains when the first one is removed. Replaces the
     /// file that had the name. The default copies the file. The new name is durable after the next
     /// [`sync_directory`](Disk::sync_directory).

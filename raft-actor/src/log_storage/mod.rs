@@ -7,6 +7,7 @@
 //! One owner on one thread drives a log, with [`write`](LogStorage::write) and then [`sync`](LogStorage::sync). A write
 //! is durable only after the next `sync` has returned `Ok`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use raft_actor_core::DamageId;
@@ -23,6 +24,7 @@ pub(crate) mod directory;
 pub(crate) mod disk;
 mod error;
 pub(crate) mod identity;
+pub(crate) mod lost_files;
 pub(crate) mod machine_space;
 mod memory;
 mod reclaim_space;
@@ -171,6 +173,13 @@ pub trait LogStorage: Send + 'static {
     fn erase_removed(&mut self, begins: bool) -> Result<Erasure, LogError> {
         let _ = begins;
         Ok(if self.is_volatile() { Erasure::Done } else { Erasure::Unsupported })
+    }
+
+    /// Returns the files of the log in a data directory that were deleted while it is open. With `restores`, begins to replace them.
+    #[doc(hidden)]
+    fn check_files(&mut self, restores: bool) -> Vec<PathBuf> {
+        let _ = restores;
+        Vec::new()
     }
 
     /// Closes the log when the host shuts down normally. Nothing is written after this. The log should mark its end

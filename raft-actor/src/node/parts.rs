@@ -66,6 +66,7 @@ pub(super) struct Lent<'a> {
     pub(super) queue: &'a ClientQueue,
     pub(super) outbound: &'a dyn Outbound,
     pub(super) leader_has: LogIndex,
+    pub(super) first_leader: Option<requests::catch_up::LeaderProgress>,
     pub(super) apply: &'a super::apply::ApplyProgress,
 }
 
@@ -229,7 +230,8 @@ parts! {
     builds: builds::Builds => run(apply, status, log_time),
     new_members: snapshots::new_members::NewMembers,
     quiet_snapshots: snapshots::quiet::QuietSnapshots => run(apply),
-    local_reads: requests::local_reads::LocalReads => run(queue),
+    local_reads: requests::local_reads::LocalReads => run(queue, first_leader),
+    lost_files: membership::lost_files::LostFileQuestions => run(),
     clock_check: time::clock_check::ClockCheck => run(),
     shutdown: shutdown::Shutdown,
 }

@@ -98,6 +98,8 @@ pub(crate) struct MemberStart {
 pub(crate) struct MemberSetup {
     pub(crate) start: MemberStart,
     pub(crate) raft: Raft,
+    /// `None` if local reads may see the state from the start.
+    pub(crate) catch_up: Option<super::CatchUp>,
     pub(crate) links: MemberLinks,
     pub(crate) machine: MachineAddresses,
     pub(crate) log_counters: Arc<LogCounters>,
@@ -153,6 +155,7 @@ pub(crate) struct MemberSetup {
     pub(crate) check_state_every: Option<Duration>,
     pub(crate) executables: Arc<crate::executable::PeerExecutables>,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
+    pub(crate) file_checks: Option<Arc<crate::log_storage::lost_files::FileChecks>>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

@@ -322,7 +322,8 @@ impl<S: StateMachine> RemoteClient<S> {
     }
 
     /// Answers a query from the current state of the node that this client is connected to. It works without a
-    /// majority, but the state may be arbitrarily old if the node is cut off.
+    /// majority, but the state may be arbitrarily old if the node is cut off. If that node has not caught up since its start, the
+    /// client asks another one.
     ///
     /// # Errors
     /// See [`RemoteError`].

@@ -33,7 +33,7 @@ use raft_actor::internal::engine::{Attempts, ClientSession, DEFAULT_LIFETIME, Le
 use raft_actor::internal::remote::HOLD_MAX;
 use raft_actor::internal::{HostExtension, remote};
 use raft_actor::remote::ObservedAnswer;
-use raft_actor::{GroupId, NodeId};
+use raft_actor::{GroupId, NodeId, RaftAdmin};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::directory::view::DirectoryView;
@@ -229,9 +229,13 @@ impl Router {
         self.within(timeout, attempt).await?.unwrap_or(LOST).ok()
     }
 
-    /// Returns the figures of this host's member of a shard.
-    pub(crate) async fn local_summary(&self, group: GroupId, timeout: Duration) -> Option<ShardSummary> {
-        let answer = self.read_member(self.node, group, encode(ShardQuery::Summary), timeout).await?;
+    /// Returns the figures of a shard that this host leads. It has none while it replays the entries of earlier terms.
+    pub(crate) async fn local_summary(&self, leader: &RaftAdmin, timeout: Duration) -> Option<ShardSummary> {
+        let status = leader.status();
+        if status.log_terms.last().is_some_and(|first| status.last_applied.next() < first.index) {
+            return None;
+        }
+        let answer = self.read_member(self.node, leader.group(), encode(ShardQuery::Summary), timeout).await?;
         if let Ok(ShardAnswer::Summary(summary)) = decode(&answer) { Some(summary) } else { None }
     }
 

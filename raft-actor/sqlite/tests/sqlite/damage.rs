@@ -85,3 +85,39 @@ async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
     cluster.assert_agreement().await;
     cluster.hosts.shut_down().await;
 }
+
+#[actix_rt::test]
+async fn deleted_database_is_written_again_by_the_next_commit() {
+    let mut cluster = Cluster::new(1);
+    cluster.restart_all(with_schema("CREATE TABLE t (v)")).await;
+    let directory = cluster.state_dir(1);
+    for (count, name) in (1..).zip(["state.db", "state.db-wal", ""]) {
+        let path = directory.join(name);
+        if name.is_empty() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }.expect("it exists");
+        cluster.must("INSERT INTO t VALUES ('milk')").await;
+        assert!(directory.join("state.db").exists() && directory.join("state.db-wal").exists(), "{name}");
+        assert_eq!(cluster.select("SELECT count(*) FROM t").await, count.to_string());
+        cluster.node(1).snapshot().await.expect("a new connection finds the database");
+    }
+    assert_refused(with_schema("CREATE TABLE t (v)")(&directory).map(drop), "in use by another process");
+    cluster.restart(1, with_schema("CREATE TABLE t (v)")).await;
+    assert_eq!(cluster.select("SELECT count(*) FROM t").await, "3");
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
+async fn restarted_database_answers_stale_reads_without_a_majority() {
+    let mut cluster = Cluster::new(3);
+    cluster.adjust = |host| host.check_state_every(std::time::Duration::ZERO);
+    cluster.restart_all(with_schema("CREATE TABLE t (v)")).await;
+    cluster.must("INSERT INTO t VALUES ('milk')").await;
+    let select = || Statement::new("SELECT v FROM t");
+    cluster.node(3).read(select()).await.expect("all run").expect("it has the table");
+    for id in [3, 2, 1] {
+        cluster.hosts.stop(id).await;
+    }
+    cluster.restart(3, with_schema("CREATE TABLE t (v)")).await;
+    let rows = cluster.node(3).read_local(select()).await.expect("it is back where it was").expect("it has the table");
+    assert!(crate::cluster::text(&rows).contains("milk"));
+    cluster.hosts.shut_down().await;
+}

@@ -123,6 +123,7 @@ fn parts() -> HandleFixture {
         waiter_limit: crate::state_machine::waiters::WaiterLimit::new(1),
         address_rule: None,
         disk: None,
+        file_checks: None,
         workers: Arc::default(),
         failed_messages: Default::default(),
         queue: Arc::clone(&queue) as _,

@@ -180,6 +180,10 @@ impl Disk for HostDisk {
         RealDisk.is_missing(path)
     }
 
+    fn may_lose_files(&self) -> bool {
+        true
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         self.open_fd(|| RealDisk.lock(path))
     }

@@ -130,6 +130,10 @@ impl Disk for RealDisk {
         rustix::fs::access(path, Access::EXISTS) == Err(rustix::io::Errno::NOENT)
     }
 
+    fn may_lose_files(&self) -> bool {
+        true
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
         lock_file(file, File::try_lock, retry_waiter(LOCK_PAUSE, LOCK_PAUSES))

@@ -43,10 +43,20 @@ impl WalDirectory {
     /// Creates the directory if needed, and locks it.
     pub(super) fn open(disk: Arc<dyn Disk>, directory: PathBuf) -> Result<Self, LogError> {
         disk.create_directory(&directory).map_err(io_error("create the directory", &directory))?;
+        let lock = Self::lock(disk.as_ref(), &directory)?;
+        Ok(Self { disk, directory, _lock: lock })
+    }
+
+    fn lock(disk: &dyn Disk, directory: &Path) -> Result<Box<dyn Lock>, LogError> {
         let lock_path = directory.join(LOCK_NAME);
         let lock = disk.lock(&lock_path).map_err(io_error("lock", &lock_path))?;
-        let lock = lock.ok_or_else(|| LogError::Locked { path: directory.clone() })?;
-        Ok(Self { disk, directory, _lock: lock })
+        lock.ok_or_else(|| LogError::Locked { path: directory.to_owned() })
+    }
+
+    /// Locks a new file, after the locked one was deleted.
+    pub(super) fn lock_again(&mut self) -> Result<(), LogError> {
+        self._lock = Self::lock(self.disk.as_ref(), &self.directory)?;
+        Ok(())
     }
 
     /// Lists the directory, and removes unfinished files of an interrupted run. Also syncs the directory, because a

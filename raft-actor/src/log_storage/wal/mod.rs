@@ -30,6 +30,7 @@
 //! | `rewrite` | a new log from what is left |
 //! | `recycle` | moving entries and recycling segments |
 //! | `erase` | erasing the bytes of removed entries |
+//! | `lost_files` | replacing files that were deleted while the log is open |
 //! | `space_reserve` | space in reserve for a full disk |
 //! | `release_space` | giving space back to a disk that is short of it |
 //! | `reader` | reading entries while the writer continues |
@@ -48,6 +49,7 @@ mod erase;
 mod files;
 mod index;
 mod log_metadata;
+mod lost_files;
 mod open;
 mod options;
 mod reader;
@@ -137,6 +139,8 @@ pub struct Wal {
     kept_space: space_reserve::KeptSpace,
     /// The segments below this number hold bytes that must be erased, so their files are not used again.
     erases_below: u32,
+    /// The segment before this number was deleted, so the entries of all segments below it are moved.
+    lost_below: u32,
 }
 
 impl Wal {
@@ -203,6 +207,7 @@ impl Wal {
             is_lending: false,
             kept_space: space_reserve::KeptSpace::default(),
             erases_below: 0,
+            lost_below: 0,
         };
         wal.recycle_segments(usize::MAX)?;
         wal.is_moving = wal.should_move_entries();
@@ -285,9 +290,8 @@ impl Wal {
     }
 
     fn check_not_deleted(&self) -> Result<(), LogError> {
-        let path = &self.active.segment.path;
-        if !self.active.segment.file.is_named(path).unwrap_or_else(|| !self.files.disk().is_missing(path)) {
-            return Err(LogError::Deleted { path: path.clone() });
+        if self.is_lost(&self.active.segment) {
+            return Err(LogError::Deleted { path: self.active.segment.path.clone() });
         }
         Ok(())
     }
@@ -460,6 +464,10 @@ impl LogStorage for Wal {
 
     fn erase_removed(&mut self, begins: bool) -> Result<Erasure, LogError> {
         self.run_and_stop_on_failure(|wal| wal.erase_step(begins))
+    }
+
+    fn check_files(&mut self, restores: bool) -> Vec<PathBuf> {
+        self.check_for_lost_files(restores)
     }
 
     fn close(&mut self) -> Result<(), LogError> {

@@ -69,10 +69,10 @@ impl Wal {
                     return Ok(count);
                 }
             };
-            let is_reusable = end <= self.limit_bytes && segment.number >= self.erases_below;
+            let is_reusable = end <= self.limit_bytes && segment.number >= self.erases_below && !self.is_lost(&segment);
             if self.spare.is_none() && is_reusable && self.active.shortage != MissingResource::Disk {
                 self.spare = Some(self.files.keep_as_spare(segment)?);
-            } else {
+            } else if !self.files.disk().is_missing(&segment.path) {
                 self.files.remove_segment(segment.number)?;
             }
         }
@@ -84,13 +84,13 @@ impl Wal {
         self.older.iter().map(|(_, end)| end).sum::<u64>() + self.active.end
     }
 
-    /// Returns whether old segments take up much more space than the entries that are left in them.
+    /// Returns whether old segments take up much more space than the entries that are left in them, or one of them is lost.
     pub(super) fn should_move_entries(&self) -> bool {
         let live_bytes = self.shared.index().live_bytes();
         let is_large = self.total_bytes() > 2 * live_bytes + SLACK_SEGMENTS * self.limit_bytes;
         // Also limit the number of segments, because many restarts leave many small ones.
         let is_scattered = self.older.len() as u64 > 2 * live_bytes.div_ceil(self.limit_bytes) + 2 * SLACK_SEGMENTS;
-        !self.older.is_empty() && (is_large || is_scattered)
+        self.older.front().is_some_and(|(oldest, _)| is_large || is_scattered || oldest.number < self.lost_below)
     }
 
     /// Returns whether entries are being copied out of the oldest segment, and there is space for the copies.

@@ -14,6 +14,7 @@ use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
 use crate::node::membership::{changes, introductions, leadership, removal, successors};
 use crate::node::messages::{MemberMessage, SendReply};
+use crate::node::requests::catch_up::LeaderProgress;
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::snapshots::SnapshotDamaged;
@@ -265,6 +266,8 @@ impl Member {
             }
             Carried::AsksClock { id } => self.parts.clock_check().answer(cx, from, id),
             Carried::Clock { id, unix_ms } => self.parts.clock_check().on_answer(cx, from, id, unix_ms),
+            Carried::AsksLostFile { id } => self.parts.lost_files().on_question(cx, from, id),
+            Carried::LostFile { id, loss } => self.parts.lost_files().on_answer(from, id, loss),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
             Carried::Speed(report) => self.parts.speeds().on_report(cx, from, report),
         }
@@ -322,6 +325,12 @@ impl Member {
         {
             // Heartbeats name only the entries that this member has.
             self.leader_has = self.leader_has.max(append.entries.last_position().unwrap_or(append.prev).index);
+        }
+        if self.first_leader.is_none()
+            && let RaftMessage::AppendEntries(append) = &message
+            && append.term >= cx.raft.term()
+        {
+            self.first_leader = Some(LeaderProgress { term: append.term, commit: append.commit });
         }
         if matches!(message, RaftMessage::TimeoutNow(_)) {
             self.speed.report_backlog(cx, &self.machine.progress);
@@ -432,6 +441,7 @@ impl Member {
                 };
                 let _ = answer.send(snapshot + cx.raft.applied_log_bytes());
             }
+            DirectRequest::AskLostFile { node, timeout, loss } => self.parts.lost_files().ask(cx, node, timeout, loss),
             DirectRequest::AnnounceStop => {
                 successors::announce_stop(cx);
                 self.change_condition().stop.announce();

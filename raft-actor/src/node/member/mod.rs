@@ -23,6 +23,7 @@ use super::membership::peer_addresses::ConfigurationMark;
 use super::membership::precedences::PrecedenceReporter;
 use super::parts::{self, Lent, Parts};
 use super::requests::RequestIds;
+use super::requests::catch_up::LeaderProgress;
 use super::requests::pending::PendingRequests;
 use super::requests::proposals::Proposals;
 use super::requests::reads::ReadIndexRequests;
@@ -82,6 +83,8 @@ pub(super) struct Member {
     space_usage: Arc<GroupSpaceUsage>,
     /// The highest index that the present leader is known to have. A wrong value only interrupts waiting reads.
     leader_has: LogIndex,
+    /// The first other leader that this member has heard in this run.
+    first_leader: Option<LeaderProgress>,
     leader_executable: LeaderExecutable,
     proposals: Proposals,
     pending: PendingRequests,
@@ -117,6 +120,7 @@ impl Member {
             reads: ReadIndexRequests::new(&setup.links.streams.clock),
             space_usage: Arc::default(),
             leader_has: LogIndex::ZERO,
+            first_leader: None,
             leader_executable: LeaderExecutable::default(),
             machine: MachineFeed::new(&setup),
             proposals: Proposals::new(&setup),
@@ -272,6 +276,7 @@ impl Member {
                     queue: &self.links.handles.queue,
                     outbound: &*self.links.streams.outbound,
                     leader_has: self.leader_has,
+                    first_leader: self.first_leader,
                     apply: &self.machine.progress,
                 };
                 self.parts.run(number, context!(self, turn), lent);

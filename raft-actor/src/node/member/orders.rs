@@ -84,12 +84,12 @@ impl Member {
         let ClientBatch { writes, reads, lease_reads, local_reads } = batch;
         let cx = context!(self, turn);
         if let Some(waiting) = local_reads {
-            match self.machine.progress.awaited_proof() {
-                Some(index) => self.pending.wait_for_index(index, waiting),
-                None if cx.service().passes_queries_on() || self.links.handles.queue.is_state_behind_answers() => {
-                    cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }))
-                }
-                None => self.machine.query(&mut self.pending, vec![waiting]),
+            if cx.service().passes_queries_on() || self.links.handles.queue.is_state_behind() {
+                cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: true }));
+            } else if let Some(index) = self.machine.progress.awaited_proof() {
+                self.pending.wait_for_index(index, waiting);
+            } else {
+                self.machine.query(&mut self.pending, vec![waiting]);
             }
         }
         if let Some(writes) = writes {

@@ -109,6 +109,11 @@ impl ApplyLimit {
         self.exists = Some(exists.clone());
     }
 
+    /// Returns a position that [`covers`] all entries that the member has ever applied.
+    pub(crate) fn limit(&self) -> LogPosition {
+        self.record.limit
+    }
+
     /// Returns where the state machine has failed, unless it has got further since.
     pub(crate) fn stop_index(&self) -> Option<LogIndex> {
         self.record.stop.as_ref().map(|stop| stop.index)

@@ -145,8 +145,7 @@ impl EntityAdmin {
     pub async fn local_activity(&self) -> Vec<ShardActivity> {
         let mut led = self.host.admins();
         led.retain(|member| shard_of_group(member.group()).is_some() && member.status().role == Role::Leader);
-        let summaries =
-            join_all(led.iter().map(|member| self.router.local_summary(member.group(), self.timeout))).await;
+        let summaries = join_all(led.iter().map(|member| self.router.local_summary(member, self.timeout))).await;
         summaries.iter().flatten().map(|summary| ShardActivity::of(self.router.node, summary)).collect()
     }
 

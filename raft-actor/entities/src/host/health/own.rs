@@ -166,7 +166,7 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
     let mut size_bytes = None;
     if leads() {
         let size = router.within(patience, HostExtension::stored_bytes(member));
-        (summary, size_bytes) = join(router.local_summary(group, patience), size.map(Option::flatten)).await;
+        (summary, size_bytes) = join(router.local_summary(member, patience), size.map(Option::flatten)).await;
     }
     let leads = leads();
     let status = member.status();

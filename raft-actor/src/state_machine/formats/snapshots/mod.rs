@@ -20,6 +20,7 @@
 //! | `format` | the format of the file |
 //! | `id` | file names |
 //! | `guard_files` | the record of agreed states, and the state of a stop |
+//! | `lost_file` | writes the newest snapshot again if it was deleted |
 //! | `inspect` | which snapshots there are, for a node that does not run |
 
 mod file;
@@ -27,6 +28,7 @@ mod format;
 mod guard_files;
 mod id;
 mod inspect;
+mod lost_file;
 mod memory_disk;
 mod partial;
 mod pipe;

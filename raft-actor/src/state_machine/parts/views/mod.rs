@@ -6,7 +6,7 @@
 //! for a while, there is no view, because each one makes the next changes of the state more expensive. The node then answers the
 //! first read, and the actor publishes views again.
 //!
-//! A stale read needs nothing else, unless the leader has answered for this member (`node/requests/local_reads.rs`).
+//! A stale read needs nothing else, unless the member has yet to catch up (`node/requests/local_reads.rs`).
 //!
 //! A lease read needs a moment between its call and its answer at which (1) this leader held its lease, and (2) the view
 //! contained everything committed. [`SharedLease`] shows both: the core decides after each step until when the lease
@@ -69,8 +69,8 @@ pub(crate) struct Views<S: StateMachine> {
     pub(super) is_read: AtomicBool,
     /// Whether the node accepts requests. If not, reads go to the node's queue, which refuses them with the reason.
     is_open: AtomicBool,
-    /// Whether the leader has answered queries for this member, and the member's state may still lack what they have shown.
-    pub(crate) is_behind_answers: AtomicBool,
+    /// Whether the member has yet to catch up after its start, or with the answers that the leader has given for it.
+    pub(crate) is_state_behind: AtomicBool,
     lease: SharedLease,
 }
 
@@ -89,7 +89,7 @@ impl<S: StateMachine> Views<S> {
             latest: ArcSwapOption::empty(),
             is_read: AtomicBool::new(false),
             is_open: AtomicBool::new(true),
-            is_behind_answers: AtomicBool::new(false),
+            is_state_behind: AtomicBool::new(false),
             lease: SharedLease::default(),
         }
     }
@@ -113,7 +113,7 @@ impl<S: StateMachine> Views<S> {
             return Err(query);
         }
         // Take the view after this, because an earlier one could be behind.
-        if consistency == Consistency::Local && self.is_behind_answers.load(Ordering::Acquire) {
+        if consistency == Consistency::Local && self.is_state_behind.load(Ordering::Acquire) {
             return Err(query);
         }
         let latest = self.latest.load();
