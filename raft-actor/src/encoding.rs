@@ -210,6 +210,17 @@ pub(crate) enum CommandError {
     Unwritten(Box<UnwrittenField>),
 }
 
+impl CommandError {
+    /// Returns the text for the caller. It has no words of the encoder or the decoder, which may quote a value.
+    #[cold]
+    pub(crate) fn for_callers(&self) -> String {
+        match self {
+            Self::Unencodable(_) => "check its serde attributes; the log of this node has the error".to_owned(),
+            Self::Unwritten(field) => field.to_string(),
+        }
+    }
+}
+
 /// Like [`encode_request`], for a command that is not in the log yet.
 ///
 /// # Errors

@@ -17,7 +17,7 @@ use super::{ErrorCode, Failure, Refusal, StopReason};
 ///   [`ResultErased`](Self::ResultErased), it returns true because the command was certainly applied. Do not retry.
 ///
 /// You can pass the text of this error, and of a [`ReadError`], on to your clients. It has no words of a panic or a decoder, which
-/// may quote stored data. The node's log has those, as do the error's fields and its `Debug` form.
+/// may quote stored data. The node's log has those, and the error's fields and its `Debug` form may have them too.
 ///
 /// ```
 /// use raft_actor::{RaftHandle, StateMachine, WriteError};
@@ -98,7 +98,7 @@ pub enum WriteError {
     #[error("{}", refused(reason.as_deref()))]
     #[non_exhaustive]
     BadRequest {
-        /// The error of the encoder or decoder, if this node found the problem.
+        /// What is wrong, if this node found the problem. Only its log has the error of the encoder or decoder.
         reason: Option<Arc<str>>,
     },
     /// The leader's build does not know the command or one of its fields, or the command waits for the version or the migration

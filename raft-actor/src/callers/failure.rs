@@ -56,7 +56,7 @@ pub(crate) enum Failure {
     BadRequest,
     /// The command cannot be encoded and decoded again. Nothing was appended.
     NotEncodable {
-        /// The error of the encoder or decoder.
+        /// What is wrong, without words of the encoder or decoder.
         reason: Arc<str>,
     },
     /// This node could encode and decode the request, but the leader cannot decode it. Nothing was appended.

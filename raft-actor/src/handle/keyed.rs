@@ -138,7 +138,10 @@ impl<S: StateMachine> KeyedHandle<S> {
         raft.queue().encode(command, &mut framed, 0)?;
         match hash {
             Ok(_) => Ok(framed.into_boxed_slice().into()),
-            Err(error) => Err(WriteError::BadRequest { reason: Some(error.to_string().into()) }),
+            Err(error) => {
+                tracing::warn!(%error, "a command with an idempotency key was refused: it cannot be hashed");
+                Err(WriteError::BadRequest { reason: Some("the log of this node has the error".into()) })
+            }
         }
     }
 }

@@ -266,7 +266,7 @@ impl<S: StateMachine> RequestQueue<S> {
         // also checks that the command can be decoded.
         if let Err(error) = encode_command(command, out) {
             tracing::warn!(%error, "a command was refused: it cannot be encoded and decoded again");
-            return Err(Failure::NotEncodable { reason: error.to_string().into() });
+            return Err(Failure::NotEncodable { reason: error.for_callers().into() });
         }
         let bytes = (out.len() - begin) as u64;
         let bytes_max = self.limits.effective_command_bytes_max();

@@ -304,7 +304,8 @@ impl StateMachine for UndecodableCommand {
 fn undecodable_command_never_reaches_log() {
     let (queue, node) = RequestQueue::<UndecodableCommand>::new(QueueLimits::default(), Clock::start());
     let refused = expect_ready(queue.write(UndecodableCommand { value: 0 }, SECOND));
-    assert!(matches!(refused, Err(WriteError::BadRequest { reason: Some(_) })));
+    let Err(WriteError::BadRequest { reason: Some(reason) }) = refused else { panic!("it is not refused") };
+    assert_eq!(&*reason, "check its serde attributes; the log of this node has the error");
     let _fine = queue.write(UndecodableCommand { value: 1 }, SECOND);
     assert!(node.writes().commands.iter().eq([b"\0\x81\xa5value\x01"]));
 }
