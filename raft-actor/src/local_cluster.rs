@@ -361,6 +361,7 @@ impl<S: StateMachine> LocalCluster<S> {
             .cluster("local")
             .transport(self.network.transport(id))
             .peers(self.addresses())
+            .found_if_empty()
             .member(member)
             .placement(if self.builder.apply_inline { placement.apply_inline() } else { placement });
         let builder = if self.joined.contains(&id) { builder.join() } else { builder };

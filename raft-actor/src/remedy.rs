@@ -11,6 +11,8 @@ use std::error::Error;
 pub enum Remedy {
     /// Let a node [join](crate::HostBuilder::join) with an empty directory.
     Join,
+    /// Start a node without [`HostBuilder::found`](crate::HostBuilder::found).
+    DoNotFound,
     /// Check that the data directory, the id of the node and the name of the cluster belong together.
     CheckDirectory,
     /// Correct the id of a node.

@@ -19,6 +19,7 @@ async fn whole_cluster_runs_on_the_callers_thread() {
             .in_memory()
             .transport(network.transport(id))
             .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
             .placement(Placement::current_thread());
         nodes.push(host.start(Counter::default()).await.expect("starts"));
     }

@@ -23,6 +23,7 @@ async fn log_rolls_over_without_free_descriptors() {
             .log_tail(0)
             .transport(LocalNetwork::default().transport(1))
             .peers([(1, "local:1")])
+            .found_if_empty()
             .start(Counter::default())
     };
     let host = start().await.expect("a new directory");

@@ -50,7 +50,7 @@ async fn panic_at_a_probe_reaches_no_hook() {
     }));
     let directory = tempfile::tempdir().unwrap();
     let host = RaftHost::builder().node(1).data_dir(directory.path()).transport(LocalNetwork::default().transport(1));
-    let host = host.peers([(1, "local:1")]).placement(Placement::current_thread());
+    let host = host.peers([(1, "local:1")]).found_if_empty().placement(Placement::current_thread());
     let raft = host.start(Till::default()).await.unwrap().with_timeout(Duration::from_secs(60));
 
     raft.add(5).await.unwrap();

@@ -28,7 +28,7 @@ async fn rehearsal_sets_no_subscriber_and_calls_no_hook() {
         earlier(panic);
     }));
     let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
-    let host = host.peers([(1, "local:1")]).placement(Placement::current_thread());
+    let host = host.peers([(1, "local:1")]).found_if_empty().placement(Placement::current_thread());
     let raft = host.start(Till::default()).await.unwrap().with_timeout(Duration::from_secs(60));
 
     assert!(matches!(raft.split(0).await, Err(WriteError::Panicked { .. })));

@@ -1,7 +1,7 @@
 //! A card room: an ordinary actix-web application with two replicated actors. You can edit either, and deploy it without a version.
 //!
 //!     cargo run -p raft-demos --bin lobby -F embedded -- --id 1 --cluster lobby --data-dir lobby-1 \
-//!         --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --peer 1=127.0.0.1:7101
+//!         --listen 127.0.0.1:7101 --http 127.0.0.1:8101 --peer 1=127.0.0.1:7101 --init    # --init only the first time
 //!     curl 127.0.0.1:8101/tables -H 'Idempotency-Key: first' -d ada    # a repeat gets the same id
 //!     curl 127.0.0.1:8101/tables/ID; curl 127.0.0.1:8101/quotas/ada
 

@@ -65,6 +65,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .supervised()
         .transport(Tcp::bind(own_address)?)
         .peers(peers)
+        .found() // the log is in memory, so each run is a new cluster
         .start(Chat::default())
         .await?;
 

@@ -1,10 +1,10 @@
 //! A durable service with the low-level API, behind actix-web. Each seat can be reserved once. Run it in three terminals,
-//! each with its own number and HTTP port. The list of nodes is the same:
+//! each with its own number and HTTP port. The list of nodes is the same, and --init is for the first start only:
 //!
 //!     nodes="127.0.0.1:7201 127.0.0.1:7202 127.0.0.1:7203"
-//!     cargo run -p raft-demos --bin web_service -F web -- 1 127.0.0.1:8201 $nodes
-//!     cargo run -p raft-demos --bin web_service -F web -- 2 127.0.0.1:8202 $nodes
-//!     cargo run -p raft-demos --bin web_service -F web -- 3 127.0.0.1:8203 $nodes
+//!     cargo run -p raft-demos --bin web_service -F web -- 1 127.0.0.1:8201 $nodes --init
+//!     cargo run -p raft-demos --bin web_service -F web -- 2 127.0.0.1:8202 $nodes --init
+//!     cargo run -p raft-demos --bin web_service -F web -- 3 127.0.0.1:8203 $nodes --init
 //!     # then, from a fourth terminal, through any of them:
 //!     curl -X POST 127.0.0.1:8201/seats/12/ada       # reserved
 //!     curl -X POST 127.0.0.1:8202/seats/12/grace     # 409: ada has it
@@ -67,30 +67,31 @@ fn routes(app: &mut web::ServiceConfig) {
 }
 
 /// Starts the node with this id. `addresses` has the Raft address of each node, beginning with node 1.
-async fn start_node(id: u64, addresses: &[String]) -> Result<RaftHandle<Seats>, Box<dyn Error>> {
+async fn start_node(id: u64, addresses: &[String], init: bool) -> Result<RaftHandle<Seats>, Box<dyn Error>> {
     let peers: BTreeMap<u64, String> = (1..).zip(addresses.iter().cloned()).collect();
     let own_address = peers.get(&id).ok_or("ID counts the nodes, from 1")?;
 
-    let raft = RaftHost::builder()
+    let host = RaftHost::builder()
         .node(id)
         .cluster("seats")
         .data_dir(format!("seats-{id}")) // an answered write is on the disks of a majority
         .transport(Tcp::bind(own_address)?)
-        .peers(peers) // bootstraps only when all of them meet with empty directories
-        .supervised() // a panic fails only its call, and a wrong state is not served; also turns on snapshots
-        .start(Seats::default())
-        .await?;
-    Ok(raft)
+        .peers(peers)
+        .supervised(); // a panic fails only its call, and a wrong state is not served; also turns on snapshots
+    // A node refuses `found` once its cluster is founded. Without it, a node with an empty directory waits.
+    let host = if init { host.found() } else { host };
+    Ok(host.start(Seats::default()).await?)
 }
 
 #[actix_web::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let mut args: Vec<String> = std::env::args().skip(1).collect();
+    let init = args.pop_if(|last| last == "--init").is_some();
     let [id, http_address, raft_addresses @ ..] = &args[..] else {
-        return Err("usage: web_service ID HTTP NODE-1 NODE-2 ...".into());
+        return Err("usage: web_service ID HTTP NODE-1 NODE-2 ... [--init]".into());
     };
     let id: u64 = id.parse()?;
-    let raft = start_node(id, raft_addresses).await?;
+    let raft = start_node(id, raft_addresses, init).await?;
 
     let shared = raft.clone();
     let server = HttpServer::new(move || App::new().app_data(shared.clone()).configure(routes)).bind(http_address)?;

@@ -45,8 +45,8 @@
 //! (bootstraps) the cluster, and adds the two other nodes. From then on, the nodes can start in any order, and two of them are enough
 //! to serve. [More nodes can join later](raft_actor::manual::operate::membership).
 //!
-//! **Never set `init` after the bootstrap.** With `init`, a node whose disk is lost or not mounted would create a second, empty cluster
-//! (split brain). Without `init`, that node waits to be added.
+//! **Set `init` only for the bootstrap.** A node whose cluster is founded refuses to start with it. Without `init`, a node whose disk is
+//! lost or not mounted waits to be added, and creates no second cluster (split brain).
 //!
 //! `start` returns when the node is running. The node keeps running as long as a `RaftHandle` exists, so keep one. Clones of the handle
 //! are cheap. A request waits up to five seconds for a leader, and `with_timeout` changes that time.

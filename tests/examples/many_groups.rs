@@ -60,6 +60,8 @@ struct Options {
     peer: Vec<(u64, String)>,
     #[arg(long)]
     join: bool,
+    #[arg(long)]
+    init: bool,
 }
 
 fn parse_peer(text: &str) -> Result<(u64, String), &'static str> {
@@ -88,6 +90,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .settings(Settings { election_timeout_ms_min, heartbeat_ms, ..Settings::default() });
     let version_max = std::env::var("MANY_GROUPS_COMMANDS_VERSION").ok().map(|text| text.parse()).transpose()?;
     let builder = version_max.into_iter().fold(builder, raft_actor::HostBuilder::commands_version_max);
+    let builder = if args.init { builder.found() } else { builder };
     let host = if args.join { builder.join() } else { builder }.start_host().await?;
     let mut groups = Vec::new();
     for group in (1..=GROUPS).map(GroupId::from) {

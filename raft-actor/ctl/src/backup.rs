@@ -12,7 +12,7 @@ use raft_actor::internal::backup::BackupEndCheck;
 use raft_actor_server::internal::{create_directory, restrict_stdout};
 use serde_json::{Value, json};
 
-use super::backup_series::BackupSeries;
+use super::backup_series::{BackupSeries, Pruned};
 use super::entity_backup::{self, DownloadCheck};
 use super::errors::{Failure, file_error};
 use super::node_client::{BackupKind, NodeClient};
@@ -38,7 +38,7 @@ pub(crate) struct BackupOptions {
     #[arg(long)]
     pub(crate) force: bool,
     /// Take FILE as a directory, and name the backup by cluster and time. When it is complete, remove the oldest, so that
-    /// this many remain
+    /// this many remain. Backups from before a new founding, a restore or a recovery are kept, and do not count
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
     /// Need no leader: save what this node has applied, and mark the backup as possibly old. Not with --keep, because
@@ -57,6 +57,9 @@ pub(super) const MAY_BE_OLD: &str =
 
 const NEXT_STEPS: &str = "\nCalls that the cluster takes from now on are not in the file. To go on with it, stop all hosts, move their \
     directories away, and start them empty. Then run raftctl init --for-restore, and raftctl restore with this file.";
+
+const FOREIGN_BACKUPS: &str = "\nThe kept backups come from another founding, restore or recovery, or do not say where they come from. They may \
+    have data that this cluster lacks, so --keep never removes them. Remove them yourself when you no longer need them.";
 
 /// Number of bytes that are written at once.
 const PIECE_BYTES: usize = 256 << 10;
@@ -80,7 +83,7 @@ pub(super) fn backup(node: &NodeClient, out: Printer, options: &BackupOptions) -
         if is_stdio_name(&options.file) {
             return stream_to_stdout(node, kind);
         }
-        return report(out, save(node, out, &options.file, options.force, kind)?, &[]);
+        return report(out, save(node, out, &options.file, options.force, kind)?, &Pruned::default());
     };
     if is_stdio_name(&options.file) {
         return Err(Failure::KeepWithoutDirectory);
@@ -131,9 +134,15 @@ fn describe(node: &NodeClient, file: &Path, info: &BackupInfo) -> (String, Value
     (if info.may_be_old { format!("{text}\n{}", describe_age(node)) } else { text }, object)
 }
 
-fn report(out: Printer, (mut text, mut object): (String, Value), removed: &[PathBuf]) -> Result<(), Failure> {
+fn report(out: Printer, (mut text, mut object): (String, Value), pruned: &Pruned) -> Result<(), Failure> {
+    let Pruned { removed, foreign } = pruned;
     text.extend(removed.iter().map(|path| format!("\nremoved {}", path.display())));
     object["removed"] = json!(removed);
+    if !foreign.is_empty() {
+        text.extend(foreign.iter().map(|path| format!("\nkept {}", path.display())));
+        text.push_str(FOREIGN_BACKUPS);
+        object["kept"] = json!(foreign);
+    }
     out.print(|| text, [object])
 }
 

@@ -1,11 +1,56 @@
 //! Backups in a directory, named by their time, of which only the newest are kept.
+//!
+//! A cluster that was founded, restored or recovered again has the old name, but may lack the old data. So a backup replaces only
+//! those of its own history.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::errors::Failure;
-use super::errors::file_error;
+use raft_actor::internal::backup::BackupLineage;
+use raft_actor_entities::BackupCheck;
+
+use super::errors::{Failure, file_error};
+
+/// Number of bytes of a backup of entities within which it names its history.
+const BEGINNING_BYTES: u64 = 4 << 10;
+
+/// The history that a backup comes from.
+enum Lineage {
+    Group(BackupLineage),
+    Entities(u64),
+}
+
+impl Lineage {
+    /// Returns `None` if the file does not say, or cannot be read.
+    fn of(path: &Path) -> Option<Self> {
+        let mut beginning = Vec::new();
+        File::open(path).ok()?.take(BEGINNING_BYTES).read_to_end(&mut beginning).ok()?;
+        if !BackupCheck::recognizes(&beginning) {
+            return BackupLineage::read(path).ok().map(Self::Group);
+        }
+        let mut check = BackupCheck::default();
+        check.push(&beginning).ok()?;
+        check.hash_of_histories().map(Self::Entities)
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Group(own), Self::Group(other)) => own.is_same(other),
+            (Self::Entities(own), Self::Entities(other)) => own == other,
+            (Self::Group(_), Self::Entities(_)) | (Self::Entities(_), Self::Group(_)) => false,
+        }
+    }
+}
+
+/// What [`BackupSeries::prune`] has done with older files.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Pruned {
+    pub(super) removed: Vec<PathBuf>,
+    /// The backups that were kept, because they are not known to be of the newest one's history.
+    pub(super) foreign: Vec<PathBuf>,
+}
 
 /// The backups of one cluster, or of one of its groups, in a directory.
 pub(super) struct BackupSeries<'a> {
@@ -32,9 +77,18 @@ impl<'a> BackupSeries<'a> {
         self.directory.join(format!("{}{time}.backup", self.prefix))
     }
 
-    /// Removes all backups but `newest` and the latest others, so that `keep` remain. Also removes what killed commands
-    /// have left before those. Returns the removed files.
-    pub(super) fn prune(&self, newest: &Path, keep: usize) -> Result<Vec<PathBuf>, Failure> {
+    /// Removes the backups of the history of `newest`, except that one and the latest others, so that `keep` remain. Also removes what
+    /// killed commands have left before those.
+    pub(super) fn prune(&self, newest: &Path, keep: usize) -> Result<Pruned, Failure> {
+        let own = Lineage::of(newest);
+        self.prune_among(newest, keep, |path| match (&own, Lineage::of(path)) {
+            (Some(own), Some(other)) => own.is_same(&other),
+            (None, _) | (_, None) => false,
+        })
+    }
+
+    fn prune_among(&self, newest: &Path, keep: usize, is_own: impl Fn(&Path) -> bool) -> Result<Pruned, Failure> {
+        let is_complete = |path: &Path| path.extension().is_some_and(|end| end == "backup");
         let entries = fs::read_dir(self.directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         let files = entries
             .map_err(file_error("list", self.directory))?
@@ -43,14 +97,15 @@ impl<'a> BackupSeries<'a> {
         let ours = files.filter(|entry| entry.file_name().to_str().is_some_and(|name| self.is_member(name)));
         let mut paths: Vec<PathBuf> = ours.map(|entry| entry.path()).filter(|path| path != newest).collect();
         paths.sort();
+        let foreign = paths.extract_if(.., |path| is_complete(path) && !is_own(path)).collect();
         let mut kept = 1;
         while kept < keep
             && let Some(path) = paths.pop()
         {
-            kept += usize::from(path.extension().is_some_and(|end| end == "backup"));
+            kept += usize::from(is_complete(&path));
         }
         paths.iter().try_for_each(|path| fs::remove_file(path).map_err(file_error("remove the old backup", path)))?;
-        Ok(paths)
+        Ok(Pruned { removed: paths, foreign })
     }
 
     fn is_member(&self, name: &str) -> bool {
@@ -77,7 +132,9 @@ mod tests {
         let others = [unfinished(0), unfinished(5), other.path_at(day(0)), dir.path().join("shop-monday.backup")];
         days.iter().chain(&others).for_each(|path| fs::write(path, "").expect("a temporary directory"));
         // The newest backup has an early name, because the clock was wrong.
-        let removed = series.prune(&days[0], 2).expect("they are ours");
+        let unreadable = series.prune(&days[0], 2).expect("a directory");
+        assert_eq!(unreadable, Pruned { removed: Vec::new(), foreign: days[1..].to_vec() });
+        let removed = series.prune_among(&days[0], 2, |_| true).expect("they are ours").removed;
         assert_eq!(removed, [unfinished(0), days[1].clone(), days[2].clone()]);
         assert_eq!(fs::read_dir(dir.path()).expect("a directory").count(), 5);
     }

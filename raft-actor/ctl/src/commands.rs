@@ -45,7 +45,7 @@ impl RaftCtl {
             Command::Inspect(options) => inspect::run(options, out),
             Command::Recover(options) => recover::run(options, out),
             Command::CanStop { id } => can_stop::can_stop(&node()?, out, *id),
-            Command::Init { for_restore } => init::run(&node()?, out, *for_restore),
+            Command::Init { for_restore, without } => init::run(&node()?, out, *for_restore, without),
             Command::Groups => groups::groups(&node()?, out),
             Command::Check => groups::check(&node()?, out),
             Command::DropTimer => groups::drop_timer(&node()?, out),

@@ -1,6 +1,6 @@
-//! `raftctl init`: founds a cluster of nodes that wait with `--join`.
+//! `raftctl init`: founds a cluster of empty nodes that wait.
 
-use raft_actor_server::http::bodies::InitAnswer;
+use raft_actor_server::http::bodies::{InitAnswer, InitRequest};
 use raft_actor_server::internal::Peer;
 use serde_json::json;
 
@@ -12,9 +12,11 @@ use super::printer::Printer;
 use super::{members, shards, tables};
 
 /// Founds the cluster, and adds each node that the founder has met.
-pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool) -> Result<(), Failure> {
-    let founded =
-        node.post_empty::<InitAnswer>(if awaits_restore { "/raft/init/for-restore" } else { "/raft/init" })?;
+pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool, without: &[String]) -> Result<(), Failure> {
+    let path = if awaits_restore { "/raft/init/for-restore" } else { "/raft/init" };
+    let mut request = InitRequest::default();
+    request.without = without.to_vec();
+    let founded = if without.is_empty() { node.post_empty::<InitAnswer>(path) } else { node.post(path, &request) }?;
     let founder = founded.node_id.get();
     let has_shards = shards::exist(node)?;
     let mut hosts = Vec::new();

@@ -171,13 +171,16 @@ pub(crate) enum Command {
         /// Number of the node
         id: u64,
     },
-    /// Founds a new cluster on the node given by --node, and adds the other nodes that wait with --join. Run it once, by hand:
-    /// never from a script that starts a node
+    /// Founds a new cluster on the node given by --node, and adds the other nodes that wait. Every address in that node's --join
+    /// and --peer must answer as an empty node. Run it once, by hand: never from a script that starts a node
     #[command(display_order = 0)]
     Init {
         /// Entities serve only after raftctl restore, so that no early client can keep the backup out
         #[arg(long)]
         for_restore: bool,
+        /// Begin without the nodes at these addresses of --join or --peer. If one of them has data, this founds a second cluster
+        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+        without: Vec<String>,
     },
     /// Shows the Raft groups of the node given by --node, or all shards of its cluster, with their leaders and problems
     Groups,

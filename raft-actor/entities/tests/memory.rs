@@ -62,7 +62,7 @@ entities!(Shop { cart: Cart, product: Product });
 async fn entities_are_small_and_snapshots_and_digests_add_little() -> Result<(), Box<dyn std::error::Error>> {
     let data = tempfile::tempdir()?;
     let host = RaftHost::builder().node(1).data_dir(data.path()).log_segment_bytes(1 << 20).log_cache_bytes(16 << 10);
-    let host = host.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let host = host.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).found_if_empty();
     let host = EntityHost::<Shop>::start(host, EntityOptions::new(8)).await?;
     host.admin().wait_until_balanced().await?;
     let shop = host.entities().with_timeout(PATIENCE);

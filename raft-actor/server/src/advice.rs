@@ -9,6 +9,7 @@ use raft_actor::internal::Remedy;
 pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
     match remedy {
         Some(Remedy::Join) => ". To let a node join, start it with --join",
+        Some(Remedy::DoNotFound) => ". Remove --init from the command line, the configuration file or the environment",
         Some(Remedy::CheckDirectory) => ". The options are --data-dir, --id and --cluster",
         Some(Remedy::CorrectId) => ". Set the number of a node with --id",
         Some(Remedy::CorrectClusterName) => ". Set the name with --cluster",

@@ -154,7 +154,12 @@ impl Failure {
                 | Self::NoTls
                 | Self::OtherSize { .. }
                 | Self::OtherProgram { .. }
-                | Self::Start { source: StartError::Settings { .. } | StartError::NotAPeer { .. }, .. }
+                | Self::Start {
+                    source: StartError::Settings { .. }
+                        | StartError::NotAPeer { .. }
+                        | StartError::AlreadyFounded { .. },
+                    ..
+                }
         );
         if is_wrong_option { 2 } else { 1 }
     }

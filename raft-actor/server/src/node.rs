@@ -1,6 +1,7 @@
 //! The command `node`: one node of a cluster.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use actix_web::http::Uri;
 use raft_actor::{HostBuilder, RaftHost, Settings};
@@ -37,7 +38,7 @@ pub(super) fn check(application: &Application, options: &Node) -> Result<(), Fai
     let (_, certificates) = load_files(application, options)?;
     certificates.warn_if_expired();
     let others = [(options.http, "--http")].into_iter().chain(options.app.map(|app| (app, "--app")));
-    check_start(options.id, host_builder(application, options), (options.listen, "--listen"), others)
+    check_start(options.id, host_builder(application, options, options.init), (options.listen, "--listen"), others)
 }
 
 /// Runs one node until the process is asked to stop.
@@ -80,8 +81,11 @@ pub(super) async fn start(
     let host_names = HostNames::of_urls(urls.chain([http_url(&application, &options)]));
     let bind = move || transport(&of_transport.0, &of_transport.1, &of_transport.2);
     let http_options = options.host.http(application.host_context(1));
-    let build = move || host_builder(&of_host.0, &of_host.1);
+    // The node may start again within this process, and `--init` is meant for the first start.
+    let founds = AtomicBool::new(options.init);
+    let build = move || host_builder(&of_host.0, &of_host.1, founds.swap(false, Ordering::Relaxed));
     let mut slot = NodeSlot::new(Arc::clone(&application), place, options.allow_chaos, bind, build);
+    slot.listed_addresses = options.addresses_of_others();
     slot.files_of_operator = named_files(&options);
     let running = slot.watch_node();
     let discover = move || running.borrow().as_ref().map(|node| announced_urls(&node.admin)).unwrap_or_default();
@@ -96,12 +100,8 @@ pub(super) async fn start(
         &format!("node {id} of cluster {cluster:?} serves {scheme}://{http} (raft on {raft}{tls}{app})"),
         &json!({ "event": "serving", "node_id": id, "http": http.to_string(), "raft": raft.to_string() }),
     );
-    if slot.node().is_some_and(|node| node.status().voters.is_empty()) && options.joining.join.is_some() {
-        tracing::info!(
-            "this node belongs to no cluster yet, and waits. If its cluster exists, add it through a member: raftctl \
-             --node URL add {id}=HOST:PORT. If the cluster is new, found it once: raftctl --node {scheme}://{http}{} init",
-            application.scope()
-        );
+    if slot.node().is_some_and(|node| node.status().voters.is_empty()) {
+        say_how_to_go_on(&application, &options);
     }
     tokio::spawn(report.report_leaders(slot.watch_node()));
     let has_front_ends = !options.readers.allowed_origins.is_empty();
@@ -125,6 +125,24 @@ fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
     named.into_iter().flatten().filter(|path| path.is_file()).cloned().collect()
 }
 
+/// Logs what to do with a node that belongs to no cluster.
+fn say_how_to_go_on(application: &Application, options: &Node) {
+    let Node { id, http, .. } = options;
+    let init = format!("raftctl --node {}://{http}{} init", http_scheme(options), application.scope());
+    let add = format!("add it through a member: raftctl --node URL add {id}=HOST:PORT");
+    if options.joining.join.is_some() {
+        tracing::info!(
+            "this node belongs to no cluster yet, and waits. If its cluster exists, {add}. If the cluster is new, found it once: {init}"
+        );
+    } else {
+        tracing::warn!(
+            "this node belongs to no cluster yet, and waits. If it has had data, check --data-dir, which is {}. If that data is lost, \
+             {add}. Only if the cluster is new, start each node of --peer once with --init, or run {init}",
+            std::path::absolute(&options.data_dir).as_ref().unwrap_or(&options.data_dir).display()
+        );
+    }
+}
+
 fn http_scheme(options: &Node) -> &'static str {
     if options.https.is_on() { "https" } else { "http" }
 }
@@ -140,7 +158,7 @@ fn http_url(application: &Application, options: &Node) -> String {
 }
 
 /// Returns the settings of the node, except for its transport.
-fn host_builder(application: &Application, options: &Node) -> HostBuilder {
+fn host_builder(application: &Application, options: &Node, founds: bool) -> HostBuilder {
     let host = options.timing.apply_to(RaftHost::builder());
     let host = host
         .node(options.id)
@@ -154,6 +172,7 @@ fn host_builder(application: &Application, options: &Node) -> HostBuilder {
         .peers(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
     let host = options.builds.apply_to(options.host.apply_to(host, application.host_context(1)));
     let host = options.labels.iter().fold(host, |host, label| host.label(&label.name, &label.value));
+    let host = if founds { host.found() } else { host };
     application.configure(if options.joining.join.is_some() { host.join() } else { host })
 }
 

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
 
-use raft_actor::internal::{ProgramFile, watch_file};
+use raft_actor::internal::{ProgramFile, found_alone_unless_founded, watch_file};
 use raft_actor::transport::Transport;
 use raft_actor::{HostBuilder, RaftAdmin, StopReason};
 use raft_transport::Tcp;
+use raft_transport::tcp::AddressCheck;
 use serde::Deserialize;
 use tokio::sync::{Mutex, watch};
 
@@ -66,6 +67,10 @@ pub(super) struct NodeSlot {
     pub(super) fresh_start_advice: Option<Arc<str>>,
     /// The files that the options name, and that each start of the process reads.
     pub(super) files_of_operator: Vec<PathBuf>,
+    /// The addresses of `--join` and `--peer`, except those that are known to be this node's.
+    pub(super) listed_addresses: Vec<String>,
+    /// Belongs to the transport of the latest start.
+    address_check: std::sync::Mutex<Option<AddressCheck>>,
 }
 
 impl NodeSlot {
@@ -92,6 +97,8 @@ impl NodeSlot {
             dropped_messages: AtomicU64::new(0),
             fresh_start_advice: None,
             files_of_operator: Vec::new(),
+            listed_addresses: Vec::new(),
+            address_check: std::sync::Mutex::default(),
         }
     }
 
@@ -124,6 +131,10 @@ impl NodeSlot {
         }
     }
 
+    pub(super) fn address_check(&self) -> Option<AddressCheck> {
+        self.address_check.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Starts the node again, so that it founds a cluster alone, unless `check` objects. If it cannot start, it has
     /// [stopped](Self::stopped).
     pub(super) async fn found_cluster_if(
@@ -141,14 +152,15 @@ impl NodeSlot {
         }
         *self.place.founding.lock().unwrap_or_else(PoisonError::into_inner) = Some(founding);
         waiting.shut_down().await;
-        let started = async { self.start_with_builder((self.build)().found(), self.bind()?).await };
+        let started = async { self.start_with_builder(found_alone_unless_founded((self.build)()), self.bind()?).await };
         started.await.map_err(|failure| {
             self.node.send_replace(None);
             turn.insert(failure).to_string()
         })
     }
 
-    async fn start_with_builder(&self, host: HostBuilder, tcp: Tcp) -> Result<(), Failure> {
+    async fn start_with_builder(&self, host: HostBuilder, mut tcp: Tcp) -> Result<(), Failure> {
+        *self.address_check.lock().unwrap_or_else(PoisonError::into_inner) = Some(tcp.address_check());
         let Application { service, launch, .. } = &*self.application;
         let anywhere = tcp.address().parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
         self.port_without_host.store(anywhere.map_or(0, |address| address.port()), Ordering::Relaxed);

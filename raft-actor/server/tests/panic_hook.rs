@@ -73,7 +73,7 @@ fn node_passes_the_panics_that_it_survives_to_the_hook_only_on_request() {
         let mut cluster = ProcessCluster::new(Program::plain(std::env::current_exe().expect("this program")), 0);
         let http = cluster.ports.http(0);
         let raft = cluster.ports.raft(0);
-        let options = format!("ID=1 CLUSTER=test LISTEN={raft} HTTP={http} PEER=1={raft} DATA_DIR=data");
+        let options = format!("ID=1 CLUSTER=test LISTEN={raft} HTTP={http} PEER=1={raft} INIT=true DATA_DIR=data");
         let options = options.split(' ').filter_map(|option| option.split_once('='));
         let variables = &mut cluster.add_command("node").variables;
         variables.extend(options.map(|(name, value)| (format!("TILL_{name}"), value.to_owned())));

@@ -56,7 +56,7 @@ fn dev_and_node_log_the_lines_of_the_program() {
         let raft = cluster.ports.raft(0);
         let options = match command {
             "dev" => format!("NODES=1 HTTP_BASE={http_base} RAFT_BASE={raft_base} DATA_DIR=data"),
-            _ => format!("ID=1 CLUSTER=test LISTEN={raft} HTTP={http} PEER=1={raft} DATA_DIR=data"),
+            _ => format!("ID=1 CLUSTER=test LISTEN={raft} HTTP={http} PEER=1={raft} INIT=true DATA_DIR=data"),
         };
         let options = options.split(' ').filter_map(|option| option.split_once('='));
         let variables = &mut cluster.add_command(command).variables;

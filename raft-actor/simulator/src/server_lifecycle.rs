@@ -107,6 +107,7 @@ impl Engine {
             .cluster(cluster)
             .transport(self.network.with_checks(checks.clone()).transport(id, node.run, self.setup.piece_bytes_max))
             .peers(peers)
+            .found_if_empty()
             .disk(Arc::clone(&disk))
             .data_dir(DATA_DIRECTORY)
             .log_segment_bytes(SEGMENT_BYTES)

@@ -45,6 +45,7 @@
 //! | `file` | a backup file that was checked |
 //! | `format` | the beginning of the file; a snapshot follows |
 //! | `from_state` | a backup of data from outside of any cluster |
+//! | `lineage` | whether two backups come from one history |
 //! | `load` | the state in a backup, as the program's own type |
 //! | `restore` | the data directory of a new cluster |
 
@@ -54,6 +55,7 @@ mod file;
 mod file_slice;
 mod format;
 mod from_state;
+pub(crate) mod lineage;
 mod load;
 pub(crate) mod restore;
 mod stream;

@@ -95,7 +95,7 @@ impl RaftAdmin {
         self.node.conflicts.is_in_wrong_cluster(&members, status.leader_id.is_some())
     }
 
-    /// Returns the nodes that have connected to this one since its start, and did not wait to be added when they last did.
+    /// Returns the nodes that have connected to this one since its start, except those that were empty and knew no cluster when they last did.
     /// If a node that [joins](crate::HostBuilder::join) has met one, its cluster exists, and must not be founded again.
     /// Never waits.
     pub fn members_met(&self) -> Vec<NodeId> {

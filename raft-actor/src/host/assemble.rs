@@ -31,8 +31,7 @@ use crate::executable::executable_hash;
 use crate::log_storage::{LogStorage, LogStorageActor, LogWriter, SharedLogState, tombstone};
 use crate::member_recipient::MemberRecipient;
 use crate::node::{MembersChanged, Timer};
-use crate::transport::Hello;
-use crate::transport::LinkMonitor;
+use crate::transport::{Founding, Hello, LinkMonitor};
 
 /// Maximum delay between two attempts of other hosts to connect for which a single founder waits.
 const LISTEN_MAX: Duration = Duration::from_secs(10);
@@ -47,14 +46,14 @@ pub(super) fn assemble(
     own_thread: Option<NodeThread>,
 ) -> Result<RaftHost, StartError> {
     let node = builder.node.expect("validated before");
-    let founders = builder.founders();
+    warn_if_not_told_to_found(&builder, &opened);
     let mut transport = builder.transport.take().expect("validated before");
     let clock = builder.clock.take().unwrap_or_else(Clock::start);
     let monitor = LinkMonitor::new(clock.clone(), builder.member.election_timeout());
     let link_monitor = transport.monitor_links(monitor.clone()).then_some(monitor);
     let seed = builder.draw_seed();
     let placement = builder.placement.clone();
-    let mut gate = new_gate(&builder, &founders, transport.address(), &mut opened);
+    let mut gate = new_gate(&builder, transport.address(), &mut opened);
     gate.has_many_groups = lifetime == GroupLifetime::OfItsOwn;
     // Half as much again leaves time for the connection itself.
     let listens_for =
@@ -82,7 +81,7 @@ pub(super) fn assemble(
         tracing::warn!(%node, "this node runs no jobs, because of its option pause_jobs");
     }
     let message_bytes_max = transport.message_bytes_max();
-    let defaults = GroupDefaults { member: builder.member, founders, message_bytes_max, seed };
+    let defaults = GroupDefaults { member: builder.member, message_bytes_max, seed };
     // A check completes the log's sync, which must not cut a simulated one short.
     let watches_files = !opened.home.is_memory() && opened.home.disk.may_lose_files() && clock.takes_no_time();
     let resources = SharedHostResources {
@@ -135,13 +134,18 @@ pub(super) fn assemble(
     Ok(handle.expect("an actor is created at once"))
 }
 
+/// Says how to go on, if an empty host was told neither to found nor to join. A service has words of its own for that.
+fn warn_if_not_told_to_found(builder: &HostBuilder, opened: &HostStorage) {
+    let waits = opened.founders.is_empty() && opened.origin.founding == Founding::Pending;
+    if waits && !builder.join && builder.program_name.is_none() {
+        tracing::warn!(node = %opened.home.node,
+            "this node has no data, and waits. If its cluster exists, check its directory, or add it through a member. Only if the \
+             cluster is new, start its first members once with HostBuilder::found");
+    }
+}
+
 /// Returns the gate, which admits other hosts. `address` is where the transport listens.
-fn new_gate(
-    builder: &HostBuilder,
-    founders: &BTreeMap<NodeId, String>,
-    address: String,
-    opened: &mut HostStorage,
-) -> AdmissionGate {
+fn new_gate(builder: &HostBuilder, address: String, opened: &mut HostStorage) -> AdmissionGate {
     let node = opened.home.node;
     let hello = Hello {
         node,
@@ -154,7 +158,7 @@ fn new_gate(
     };
     AdmissionGate::new(
         hello,
-        founders.keys().copied().collect(),
+        opened.founders.keys().copied().collect(),
         (opened.identity.clone(), opened.origin.clone()),
         opened.directory.take(),
     )

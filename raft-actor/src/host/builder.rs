@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use raft_actor_core::{LeaseReadSettings, LogIndex, NodeId};
 
+use super::bootstrap::{Bootstrap, BootstrapOptions, Founders};
 use super::member_options::{MemberOptions, member_option_setters};
 use super::operator_labels::{self, Labels};
 use super::{Placement, StartError};
 use crate::clock::Clock;
+use crate::log_storage::directory::DiskOrigin;
 use crate::log_storage::disk::{Disk, HostDisk};
-use crate::log_storage::{LogStorage, WalOptions};
+use crate::log_storage::{Identity, LogStorage, WalOptions};
 use crate::observer::Observer;
 use crate::transport::{ProgramInfo, Transport};
 
@@ -28,7 +30,7 @@ pub(super) enum LogLocation {
 /// You must give it four things: the node's id ([`node`](Self::node)), the network ([`transport`](Self::transport)), the other nodes
 /// ([`peers`](Self::peers) or [`join`](Self::join)), and the storage ([`data_dir`](Self::data_dir), [`in_memory`](Self::in_memory) or
 /// [`log_storage`](Self::log_storage)). In a service, `Server` sets these four, and `Server::host` changes the others. If two settings
-/// contradict each other, the host refuses to start and names them.
+/// contradict each other, the host refuses to start and names them. A new cluster begins only with [`found`](Self::found).
 ///
 /// Options of groups, from [`settings`](HostBuilder::settings) to [`session_lifetime`](HostBuilder::session_lifetime),
 /// apply to the group of `start`. For the groups of `start_host` they are defaults; see
@@ -61,9 +63,8 @@ pub struct HostBuilder {
     pub(super) peers: BTreeMap<NodeId, String>,
     /// A peer that was listed with two addresses.
     listed_twice: Option<NodeId>,
-    join: bool,
-    /// Whether the host founds a cluster alone, also on a directory that has waited to join one.
-    pub(super) founds_alone: bool,
+    pub(super) join: bool,
+    pub(crate) bootstrap: Bootstrap,
     pub(super) labels: Labels,
     pub(super) program: ProgramInfo,
     pub(super) program_name: Option<Arc<str>>,
@@ -93,7 +94,7 @@ impl Default for HostBuilder {
             peers: BTreeMap::new(),
             listed_twice: None,
             join: false,
-            founds_alone: false,
+            bootstrap: Bootstrap::Never,
             labels: Labels::new(),
             program: ProgramInfo { version: env!("CARGO_PKG_VERSION").to_owned(), http_url: None },
             program_name: None,
@@ -193,8 +194,8 @@ impl HostBuilder {
         self
     }
 
-    /// Sets the first members of the cluster with their addresses, including this host. The list must be the same on
-    /// all of them.
+    /// Sets the addresses of the cluster's hosts, including this one. With an empty directory, the host waits until it is added, unless
+    /// you call [`found`](Self::found).
     pub fn peers<I, N, A>(mut self, peers: I) -> Self
     where
         I: IntoIterator<Item = (N, A)>,
@@ -213,21 +214,33 @@ impl HostBuilder {
         self
     }
 
-    /// Does not found a cluster. This host waits until it is added to a cluster that runs, and looks for it at the
-    /// [peers](HostBuilder::peers), if any are set.
+    /// Says that the [peers](HostBuilder::peers), if any are set, are only addresses at which to look for the cluster, and not its
+    /// first members. With an empty directory, this host waits until it is added. With [`found`](Self::found), it founds alone.
     pub fn join(mut self) -> Self {
         self.join = true;
         self
     }
 
-    /// Founds a cluster with this host as its only member, whatever [`join`](HostBuilder::join) and
-    /// [`peers`](HostBuilder::peers) say. The directory must be empty, or have waited with `join` without getting an entry.
-    /// On any other directory, the host starts as usual.
+    /// Founds (bootstraps) a new cluster. Call it at the first start only, for example if your program has a flag for that.
     ///
-    /// Start every host with `join` all its life, and one of them once with this as well. Then no host founds a second
-    /// cluster because its disk is lost or not mounted.
+    /// | together with | the first members are |
+    /// |---|---|
+    /// | [`peers`](Self::peers) | the peers. Call it on each of them, with the same list. The cluster begins when all have met |
+    /// | [`join`](Self::join), or no peers | this host alone. Call it on one host, and then [add](crate::RaftAdmin::change_membership) the others |
+    ///
+    /// Once the data directory knows that its cluster is founded, the start fails with [`StartError::AlreadyFounded`]. So the call cannot
+    /// stay in the program, where it would found a second cluster on a lost or unmounted disk. A founding that was cut short goes on
+    /// at the next start, with or without this call.
     pub fn found(mut self) -> Self {
-        self.founds_alone = true;
+        self.bootstrap = Bootstrap::Now;
+        self
+    }
+
+    /// Founds a cluster with the peers whenever the directory is empty, unless the host [joins](Self::join). A lost disk can then
+    /// found a second cluster, so this is only for development and tests.
+    #[doc(hidden)]
+    pub fn found_if_empty(mut self) -> Self {
+        self.bootstrap = Bootstrap::IfEmpty;
         self
     }
 
@@ -306,14 +319,26 @@ impl HostBuilder {
         self
     }
 
-    /// Returns the first members of the cluster. Empty if this host joins a cluster instead of founding it.
-    pub(super) fn founders(&self) -> BTreeMap<NodeId, String> {
-        match (self.node, &self.transport) {
-            (Some(node), Some(transport)) if self.founds_alone => {
-                [(node, self.peers.get(&node).cloned().unwrap_or_else(|| transport.address()))].into()
+    fn bootstrap_options(&self) -> BootstrapOptions {
+        let is_among_peers = self.node.is_some_and(|node| self.peers.contains_key(&node));
+        BootstrapOptions {
+            bootstrap: self.bootstrap,
+            joins: self.join,
+            has_peers: !self.peers.is_empty(),
+            is_among_peers,
+        }
+    }
+
+    /// Returns the first members of the cluster. Empty if this host is none of them. `stored` is `None` for an empty directory.
+    pub(super) fn founders(&self, stored: Option<(&Identity, &DiskOrigin)>) -> BTreeMap<NodeId, String> {
+        match self.bootstrap_options().founders(stored) {
+            Founders::Unknown => BTreeMap::new(),
+            Founders::Peers => self.peers.clone(),
+            Founders::ThisHost => {
+                let node = self.node.expect("validated before");
+                let listens_on = || self.transport.as_ref().expect("validated before").address();
+                [(node, self.peers.get(&node).cloned().unwrap_or_else(listens_on))].into()
             }
-            _ if self.join => BTreeMap::new(),
-            _ => self.peers.clone(),
         }
     }
 
@@ -355,7 +380,7 @@ impl HostBuilder {
         let member = self.member.for_only_group();
         member.check(transport.message_bytes_max())?;
         member.check_lease_reads()?;
-        if !self.join && !self.founds_alone && !self.peers.contains_key(&node) {
+        if self.bootstrap_options().founders(None) == Founders::Peers && !self.peers.contains_key(&node) {
             return Err(StartError::NotAPeer { node, peers: self.peers.keys().map(|peer| peer.get()).collect() });
         }
         Ok(())

@@ -17,7 +17,7 @@ use raft_actor_core::{NodeId, Time};
 use crate::clock::Clock;
 use crate::handle::{Conflict, ConflictReason, ConflictSource};
 use crate::recovery::identity::is_founding;
-use crate::transport::{ClusterIncarnationId, Hello, MembershipClaims, Refusal};
+use crate::transport::{ClusterIncarnationId, Founding, Hello, MembershipClaims, Refusal};
 
 /// Maximum number of hosts in each list.
 const HOSTS_MAX: usize = 64;
@@ -39,7 +39,7 @@ struct ConflictState {
     refusing: BTreeMap<NodeId, ConflictRecord>,
     /// The hosts that this one refuses. The list is separate, so that unknown hosts cannot fill the other one.
     refused: BTreeMap<NodeId, ConflictRecord>,
-    /// The admitted hosts that waited for no group when they last connected.
+    /// The admitted hosts that waited for no group when they last connected, or had heard a leader.
     members: BTreeSet<NodeId>,
 }
 
@@ -124,7 +124,8 @@ impl ClusterConflicts {
             Ok(()) => {
                 let members = &mut self.state().members;
                 members.remove(&node);
-                if theirs.joining.is_empty() && members.len() < HOSTS_MAX {
+                let knows_cluster = theirs.ancestry.as_ref().is_some_and(|theirs| theirs.founding != Founding::Pending);
+                if (theirs.joining.is_empty() || knows_cluster) && members.len() < HOSTS_MAX {
                     members.insert(node);
                 }
             }

@@ -8,8 +8,8 @@ use super::member_options::{MemberOptions, member_option_setters};
 
 /// Options of one of several groups on a host; see [`RaftHost::create_group`](super::RaftHost::create_group).
 ///
-/// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, a majority of the
-/// host's [peers](super::HostBuilder::peers) founds it, so one lost disk can found it a second time. Most other options default to those of the
+/// Say with [`founders`](Self::founders) or [`join`](Self::join) how the group begins. Without either, a host can only
+/// open a group that it has. Most other options default to those of the
 /// host's builder. [`settings`](Self::settings) replaces all settings of the host, so set `snapshot_every`,
 /// `snapshot_every_bytes`, `log_tail` and `election_priority` again for such a group.
 /// [`queue_limits`](Self::queue_limits) and [`session_lifetime`](Self::session_lifetime) are not taken from the host. Each group has
@@ -17,7 +17,7 @@ use super::member_options::{MemberOptions, member_option_setters};
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct GroupOptions {
-    /// The first members of the group. `None`: the peers that were set for the host.
+    /// The first members of the group.
     pub(super) founders: Option<BTreeMap<NodeId, String>>,
     /// Whether all founders have to agree, and not only a majority.
     pub(super) is_unanimous: bool,
@@ -37,7 +37,8 @@ impl GroupOptions {
     /// The group is founded only when all these hosts have created it and none of them has had it before. In any other case,
     /// and on a host that the list does not name, this works like [`join`](Self::join). So the group is never founded twice
     /// while one of these hosts keeps its disk. One of them must already belong to the cluster: it has founded the cluster, or is a
-    /// member of another group. If a founder fails before the group has begun, open the group again with a list that leaves it out.
+    /// member of another group. So hosts whose directories are all empty found no group before the cluster is
+    /// [founded](super::HostBuilder::found). If a founder fails before the group has begun, open the group again with a list that leaves it out.
     ///
     /// Founders that may all have new disks, as after a recovery, first look for the group on the other running hosts that they know. If
     /// you move a group away from all its founders, add one of its present hosts to the list. The group is then safe from a second

@@ -30,6 +30,7 @@ mod actor;
 pub(crate) mod admission;
 mod any_machine;
 mod assemble;
+pub(crate) mod bootstrap;
 mod build_options;
 mod builder;
 mod cluster_conflicts;

@@ -1,4 +1,4 @@
-//! Opens the data directory, identity and log of a host, and founds its cluster on the first start.
+//! Opens the data directory, identity and log of a host, and founds its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -14,6 +14,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::StartError;
 use super::admission::incarnation;
+use super::bootstrap::{Bootstrap, is_founded};
 use super::builder::{HostBuilder, LogLocation};
 use crate::handle::disk_check::DiskCheck;
 use crate::log_storage::directory::{DiskOrigin, WAL_DIRECTORY, evidence_file};
@@ -33,6 +34,8 @@ pub(crate) const GROUP: GroupId = GroupId::new(1);
 pub(super) struct HostStorage {
     pub(super) identity: Identity,
     pub(super) origin: DiskOrigin,
+    /// The first members of the cluster. Empty if this host is none of them.
+    pub(super) founders: BTreeMap<NodeId, String>,
     /// Whether the host has founded its cluster alone, and has not served yet.
     pub(super) must_listen: bool,
     /// The open data directory. `None` if the log is not in a directory.
@@ -55,15 +58,14 @@ pub(super) struct StorageLocation {
     pub(super) index_after_recovery: Option<LogIndex>,
 }
 
-/// Opens a host's log, and founds the cluster if this is the host's first start. Blocks while it reads the disk.
+/// Opens a host's log, and founds the cluster if the builder says so. Blocks while it reads the disk.
 ///
 /// `only_group` is the group of a host that has no other. It is founded here, so that the directory can record whether
 /// that has happened: a log that is missing later was lost, and must not be founded again.
 pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Result<HostStorage, StartError> {
     let node = builder.node.expect("validated before");
-    let founders = builder.founders();
-    let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
-    let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node, &founder_ids)?;
+    let OpenedLog { mut directory, mut identity, mut origin, mut storage } = open_log(builder, node)?;
+    let founders = builder.founders(Some((&identity, &origin)));
     let path = directory.as_ref().map(|directory| directory.path().to_owned());
     check_identity(builder, &identity, &origin, path.as_deref().unwrap_or(Path::new("")))?;
     let home = StorageLocation {
@@ -74,7 +76,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         directory: identity.directory,
         index_after_recovery: builder.index_after_recovery,
     };
-    let may_leave = (founders.is_empty() || builder.founds_alone) && origin.founding != Founding::Pending;
+    let may_leave = founders.is_empty() && origin.founding != Founding::Pending;
     if may_leave && has_only_waited(&identity, &origin, storage.as_mut(), &home)? {
         leave_founding(&mut identity, &mut origin, directory.as_mut());
     }
@@ -85,12 +87,16 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         origin.founding = Founding::Pending;
     }
     let founded = if founders.is_empty() { None } else { only_group };
-    let has_waited = builder.founds_alone && identity.confirmed && origin.founding == Founding::Pending;
+    let is_ordered = matches!(builder.bootstrap, Bootstrap::Now | Bootstrap::AloneUnlessFounded);
+    let has_waited = is_ordered && identity.confirmed && origin.founding == Founding::Pending;
     if has_waited {
         // Keep the id of the directory, because other hosts that wait may have recorded it.
-        let incarnation = incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings());
-        identity = Identity { incarnation, peers: BTreeMap::new(), ..identity };
-        origin = sole_founder_origin(identity.directory);
+        let ids = founders.keys().copied().collect();
+        let lease_reads = builder.founding_lease_settings();
+        let (new, new_origin) =
+            identity_of_new_directory(&builder.cluster, node, identity.directory, &ids, lease_reads);
+        identity = Identity { incarnation: new.incarnation, confirmed: new.confirmed, peers: new.peers, ..identity };
+        origin = new_origin;
     }
     let lacks_first_entry = has_waited || !identity.has_log;
     if lacks_first_entry && let Some(group) = founded {
@@ -109,7 +115,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         return Err(StartError::LogMissing { path: home.path.unwrap_or_default(), node });
     }
     let must_listen = origin.founded_alone && has_only_initial_configurations(storage.as_mut())?;
-    Ok(HostStorage { identity, origin, must_listen, directory, storage, home })
+    Ok(HostStorage { identity, origin, founders, must_listen, directory, storage, home })
 }
 
 /// Returns whether a directory has joined groups, and has got nothing from them but heartbeats: no entry, no part of a
@@ -120,7 +126,7 @@ fn has_only_waited(
     storage: &mut dyn LogStorage,
     home: &StorageLocation,
 ) -> Result<bool, StartError> {
-    let is_founder = matches!(&origin.founding, Founding::Directories(first) if first.contains(&identity.directory));
+    let is_founder = origin.founding_includes(identity.directory);
     if is_founder || origin.waiting.is_empty() || !origin.joined.is_subset(&origin.waiting) {
         return Ok(false);
     }
@@ -160,12 +166,15 @@ fn check_identity(
         return Err(StartError::SecondFounding { path: path.to_owned(), member });
     }
     let node = identity.node;
-    let founders = builder.founders();
+    if builder.bootstrap == Bootstrap::Now && is_founded(identity, origin) {
+        return Err(StartError::AlreadyFounded { node });
+    }
+    let founders = builder.founders(Some((identity, origin)));
     let founder_ids: BTreeSet<NodeId> = founders.keys().copied().collect();
     // Until all founders have met, all of them must be started with the same cluster name, first members and lease
     // reads. Otherwise they would create different clusters.
-    let is_founding =
-        !founders.is_empty() && identity.incarnation != ClusterIncarnationId::default() && !identity.confirmed;
+    let is_cut_short = !identity.confirmed || (origin.founded_alone && !identity.has_log);
+    let is_founding = !founders.is_empty() && identity.incarnation != ClusterIncarnationId::default() && is_cut_short;
     if is_founding
         && identity.incarnation != incarnation(&builder.cluster, &founder_ids, builder.founding_lease_settings())
     {
@@ -326,22 +335,26 @@ struct OpenedLog {
     storage: Box<dyn LogStorage>,
 }
 
-fn open_log(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> Result<OpenedLog, StartError> {
-    let storage = match builder.log.take().expect("validated before") {
-        LogLocation::Directory(path) => return open_directory(path, builder, node, founders),
+fn open_log(builder: &mut HostBuilder, node: NodeId) -> Result<OpenedLog, StartError> {
+    let mut storage: Box<dyn LogStorage> = match builder.log.take().expect("validated before") {
+        LogLocation::Directory(path) => return open_directory(path, builder, node),
         LogLocation::Memory => Box::new(MemoryLog::new()),
         LogLocation::Custom(storage) => storage,
     };
-    let (identity, origin) = new_identity(builder, node, founders);
+    // Such a storage keeps no identity, so only its entries show that the cluster is founded.
+    if !has_only_initial_configurations(storage.as_mut())? {
+        match builder.bootstrap {
+            Bootstrap::Now => return Err(StartError::AlreadyFounded { node }),
+            // The founders have to meet again, because each of them has a new identity.
+            Bootstrap::Never if builder.peers.contains_key(&node) => builder.bootstrap = Bootstrap::IfEmpty,
+            Bootstrap::Never | Bootstrap::IfEmpty | Bootstrap::AloneUnlessFounded => {}
+        }
+    }
+    let (identity, origin) = new_identity(builder, node);
     Ok(OpenedLog { directory: None, identity, origin, storage })
 }
 
-fn open_directory(
-    path: PathBuf,
-    builder: &mut HostBuilder,
-    node: NodeId,
-    founders: &BTreeSet<NodeId>,
-) -> Result<OpenedLog, StartError> {
+fn open_directory(path: PathBuf, builder: &mut HostBuilder, node: NodeId) -> Result<OpenedLog, StartError> {
     let mut directory = DataDirectory::open_on(Arc::clone(&builder.disk), path)?;
     let identity = match directory.identity().cloned() {
         Some(identity) => {
@@ -349,7 +362,7 @@ fn open_directory(
             identity
         }
         None => {
-            let (identity, origin) = new_identity(builder, node, founders);
+            let (identity, origin) = new_identity(builder, node);
             directory.store_with_origin(&identity, &origin)?;
             identity
         }
@@ -367,10 +380,11 @@ fn open_directory(
     Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })
 }
 
-fn new_identity(builder: &mut HostBuilder, node: NodeId, founders: &BTreeSet<NodeId>) -> (Identity, DiskOrigin) {
+fn new_identity(builder: &mut HostBuilder, node: NodeId) -> (Identity, DiskOrigin) {
+    let founders = builder.founders(None).into_keys().collect();
     // Rotate the seed, so that the directory's id does not depend on the same random numbers as election timeouts.
     let directory = DirectoryId(ChaCha8Rng::seed_from_u64(builder.draw_seed().rotate_left(32)).random());
-    identity_of_new_directory(&builder.cluster, node, directory, founders, builder.founding_lease_settings())
+    identity_of_new_directory(&builder.cluster, node, directory, &founders, builder.founding_lease_settings())
 }
 
 /// Returns what a host stores in an empty directory. Without `founders`, it joins a cluster.
@@ -385,7 +399,7 @@ pub(super) fn identity_of_new_directory(
     let joins = founders.is_empty();
     let incarnation = if joins { ClusterIncarnationId::default() } else { incarnation(cluster, founders, lease_reads) };
     let origin = if is_alone {
-        sole_founder_origin(directory)
+        DiskOrigin { founding: Founding::Directories([directory].into()), founded_alone: true, ..DiskOrigin::default() }
     } else {
         DiskOrigin { founding: Founding::Pending, ..DiskOrigin::default() }
     };
@@ -396,11 +410,6 @@ pub(super) fn identity_of_new_directory(
         ..Identity::new(node, cluster, incarnation, directory)
     };
     (identity, origin)
-}
-
-/// Returns the origin of a directory on which its node founds a cluster alone.
-fn sole_founder_origin(directory: DirectoryId) -> DiskOrigin {
-    DiskOrigin { founding: Founding::Directories([directory].into()), founded_alone: true, ..DiskOrigin::default() }
 }
 
 /// Founds a group: writes its first configuration as the first entry of the log. The entry is the same on all founders.

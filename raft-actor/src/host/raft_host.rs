@@ -48,7 +48,7 @@ use crate::state_machine::StateMachine;
 /// let peers = [(1, "local:1"), (2, "local:2"), (3, "local:3")];
 /// let mut hosts = Vec::new();
 /// for id in 1..=3 {
-///     let builder = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers);
+///     let builder = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers).found();
 ///     hosts.push(builder.start_host().await?);
 /// }
 /// let mut members = Vec::new();
@@ -85,7 +85,6 @@ pub(super) struct HostState {
 /// Options for groups that set none of their own, and the transport's limit on the size of messages.
 pub(super) struct GroupDefaults {
     pub(super) member: MemberOptions,
-    pub(super) founders: BTreeMap<NodeId, String>,
     pub(super) message_bytes_max: u64,
     pub(super) seed: u64,
 }
@@ -158,14 +157,14 @@ impl RaftHost {
     /// Creates a group that this host does not have, and starts it with this state machine. Returns when the group
     /// runs, even if it has no leader yet. Requests wait for a leader.
     ///
-    /// The options say whether the host [founds](GroupOptions::founders) the group or [joins](GroupOptions::join) it.
+    /// The options must say whether the host [founds](GroupOptions::founders) the group or [joins](GroupOptions::join) it.
     ///
     /// The group runs until its last handle is dropped, it is shut down, or the host stops.
     ///
     /// # Errors
     /// [`GroupError::Exists`], [`GroupError::Destroyed`] or [`GroupError::Busy`] if this host has, had, or is creating
     /// such a group. [`rejoin`](GroupOptions::rejoin) accepts a destroyed one, or fails with [`GroupError::CannotRejoin`].
-    /// [`GroupError::Start`] if it cannot start. [`GroupError::HostStopped`].
+    /// [`GroupError::Start`] if the options do not say how it begins, or if it cannot start. [`GroupError::HostStopped`].
     pub async fn create_group<S: StateMachine>(
         &self,
         group: impl Into<GroupId>,
@@ -215,8 +214,7 @@ impl RaftHost {
         options: GroupOptions,
     ) -> Result<StartedGroup, GroupError> {
         if !options.is_unanimous && !options.join {
-            let what = format!("say how group {group} begins, with GroupOptions::founders or GroupOptions::join");
-            return Err(StartError::Settings { what }.into());
+            return Err(unknown_beginning(group).into());
         }
         match self.claim(group, GroupTable::claim_to_open).await {
             Ok(claim) => {
@@ -237,7 +235,7 @@ impl RaftHost {
     ) -> Result<StartedGroup, GroupError> {
         let claim = if options.rejoin { GroupTable::claim_to_rejoin } else { GroupTable::claim_to_create };
         let claim = self.claim(group, claim).await?;
-        let founders = self.founders(&options)?;
+        let founders = self.founders(group, &options)?;
         let config = self.resolve_config(&options)?;
         config.check_lease_reads()?;
         let lease_reads = config.lease_reads;
@@ -321,11 +319,11 @@ impl RaftHost {
     }
 
     /// Returns the founders of a group. `None` if its log begins blank on this host.
-    fn founders(&self, options: &GroupOptions) -> Result<Option<BTreeMap<NodeId, String>>, StartError> {
+    fn founders(&self, group: GroupId, options: &GroupOptions) -> Result<Option<BTreeMap<NodeId, String>>, StartError> {
         if options.join || options.is_unanimous {
             return Ok(None);
         }
-        let founders = options.founders.as_ref().unwrap_or(&self.shared.defaults.founders);
+        let founders = options.founders.as_ref().ok_or_else(|| unknown_beginning(group))?;
         if !founders.contains_key(&self.shared.home.node) {
             let peers = founders.keys().map(|peer| peer.get()).collect();
             return Err(StartError::NotAPeer { node: self.shared.home.node, peers });
@@ -337,12 +335,13 @@ impl RaftHost {
     fn resolve_config(&self, options: &GroupOptions) -> Result<MemberConfig, StartError> {
         let defaults = &self.shared.defaults;
         let mut config = options.member.for_one_of_many(&defaults.member);
-        let founders = options.founders.as_ref().unwrap_or(&defaults.founders);
-        if options.is_unanimous {
+        if options.is_unanimous
+            && let Some(founders) = &options.founders
+        {
             config.founders.extend(founders.keys());
-        }
-        if options.is_unanimous && !options.join && founders.contains_key(&self.shared.home.node) {
-            config.founds = Some(Configuration::of_voters(founders.clone()).with_lease_reads(config.lease_reads));
+            if !options.join && founders.contains_key(&self.shared.home.node) {
+                config.founds = Some(Configuration::of_voters(founders.clone()).with_lease_reads(config.lease_reads));
+            }
         }
         config.check(defaults.message_bytes_max)?;
         Ok(config)
@@ -416,6 +415,12 @@ impl RaftHost {
             let _ = done.send(work(log));
         })));
         result.await.map_err(|_| GroupError::HostStopped)
+    }
+}
+
+fn unknown_beginning(group: GroupId) -> StartError {
+    StartError::Settings {
+        what: format!("say how group {group} begins, with GroupOptions::founders or GroupOptions::join"),
     }
 }
 

@@ -28,6 +28,16 @@ pub enum StartError {
         /// The ids of the first members.
         peers: Vec<u64>,
     },
+    /// The host was told to [found](crate::HostBuilder::found) a cluster, but its data shows that the cluster is founded.
+    #[error(
+        "node {node} was told to found a cluster, but its cluster is founded already. Start it without that order, which would \
+         found a second cluster if its data were lost or not mounted"
+    )]
+    #[non_exhaustive]
+    AlreadyFounded {
+        /// The node that cannot start.
+        node: NodeId,
+    },
     /// The data directory or its log cannot be used.
     #[error(transparent)]
     Log(#[from] LogError),
@@ -158,6 +168,7 @@ impl StartError {
     pub fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Log(error) => error.remedy(),
+            Self::AlreadyFounded { .. } => Some(Remedy::DoNotFound),
             Self::Snapshot(SnapshotError::Damaged { .. })
             | Self::NotAPeer { .. }
             | Self::SnapshotMissing { .. }

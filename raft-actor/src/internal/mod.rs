@@ -4,7 +4,7 @@
 mod options;
 mod values;
 
-pub use options::{accept_any_replay, mark_snapshot_every_as_default, watch_file};
+pub use options::{accept_any_replay, found_alone_unless_founded, mark_snapshot_every_as_default, watch_file};
 pub use values::{
     check_written, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most, nest, nested,
 };
@@ -29,9 +29,10 @@ pub use crate::state_machine::query_context::{date_of, with_date};
 pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;
 
-/// Checks a backup while it arrives, and restores one on a simulated disk.
+/// Checks a backup while it arrives, tells its history, and restores one on a simulated disk.
 pub mod backup {
     pub use crate::backup::end_check::BackupEndCheck;
+    pub use crate::backup::lineage::BackupLineage;
     pub use crate::backup::restore::restore_on;
 }
 

@@ -1,6 +1,7 @@
 //! Options of a host that only our own packages set.
 
 use crate::host::HostBuilder;
+use crate::host::bootstrap::Bootstrap;
 
 /// Lets a host for development go on after any edit of the rules, as the command `dev` of a service does. Where a member would refuse
 /// its replay of the log, it warns instead. **The results of past commands then change, and the members may differ.** A member that can
@@ -22,4 +23,11 @@ pub fn watch_file(node: &crate::RaftAdmin, file: super::ProgramFile) {
     if let Some(checks) = &node.node.file_checks {
         checks.add(file);
     }
+}
+
+/// Lets a host found a cluster alone, or start as usual if its cluster is founded. Call this only for a reason that a start on a lost
+/// disk would not have: an operator's request, or a backup that waits in the directory.
+pub fn found_alone_unless_founded(mut host: HostBuilder) -> HostBuilder {
+    host.bootstrap = Bootstrap::AloneUnlessFounded;
+    host
 }

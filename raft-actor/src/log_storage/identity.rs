@@ -101,6 +101,13 @@ pub(crate) struct DiskOrigin {
     pub(crate) has_shared_group: bool,
 }
 
+impl DiskOrigin {
+    /// Returns whether the cluster was founded on this directory, alone or with others.
+    pub(crate) fn founding_includes(&self, directory: DirectoryId) -> bool {
+        matches!(&self.founding, Founding::Directories(first) if first.contains(&directory))
+    }
+}
+
 /// The content of the identity file.
 #[derive(Serialize)]
 struct IdentityFile<'a> {

@@ -89,7 +89,7 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
     if !missing.is_empty() {
         return Some(format!(
             "this cluster has not begun yet: at the first start all its first members have to run at the same time, \
-             and this node has not met node {}. Start what is missing; if it runs, its log says why the two do not meet. \
+             and this node has not met node {}. Start what is missing, and tell it to found the cluster, too; if it runs, its log says why the two do not meet. \
              If it is gone for good, see \"Bootstrap from a static list\" in OPERATING.md",
             missing.join(", ")
         ));
@@ -119,7 +119,7 @@ pub(super) fn not_ready_reason(node: &RaftAdmin) -> Option<String> {
         let group = node.node.group.map(|group| format!(" --group {group}")).unwrap_or_default();
         // An application that embeds its node founds the cluster by itself.
         let is_program = node.node.program_name.is_some();
-        let found = if is_program { "raftctl init" } else { "start one node with HostBuilder::found" };
+        let found = if is_program { "raftctl init" } else { "start its first members once with HostBuilder::found" };
         format!(
             "this node belongs to no cluster yet. Add it through a member: \
              raftctl --node URL{group} add {id}=HOST:PORT. Only if the cluster is new, found it: {found}"

@@ -17,7 +17,7 @@ async fn start(
 ) -> Result<RaftHandle<Counter>, StartError> {
     let settings = Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() };
     let builder = host_on_disk(network, place, node).log_segment_bytes(64 << 10).settings(settings);
-    builder.peers(local_peers(peers)).start(Counter::default()).await
+    builder.peers(local_peers(peers)).found_if_empty().start(Counter::default()).await
 }
 
 /// A founder may vote once all others have confirmed that they know its data directory. The confirmations from before a

@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 use raft_actor::consensus::{Effect, Input, LeaderInput, Raft, Time};
 use raft_actor::envelope::{Body, Envelope};
 use raft_actor::internal::clock::Clock;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::observer::Observer;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
@@ -53,7 +54,10 @@ fn busy_thread_serves_groups_in_turn_and_saves_heartbeats() {
         }
         let mut groups = Vec::new();
         for group in 1..=300 {
-            let options = GroupOptions::default().quiesce_after(Duration::ZERO);
+            let options = founded_by_majority(
+                GroupOptions::default().quiesce_after(Duration::ZERO),
+                [(1, "local:1"), (2, "local:2")],
+            );
             let create = |host| RaftHost::create_group(host, group, Counter::default(), options.clone());
             groups.push(try_join_all(hosts.iter().map(create)).await.expect("a new group"));
         }
@@ -109,7 +113,9 @@ fn observer_sees_inputs_and_its_panic_stops_one_group() {
         let observer = Arc::new(PanickingObserver::default());
         let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).observer(observer.clone());
         let host = host.start_host().await.expect("starts");
-        let create = |group| host.create_group(group, Counter::default(), GroupOptions::default());
+        let create = |group| {
+            host.create_group(group, Counter::default(), founded_by_majority(GroupOptions::default(), [(1, "local:1")]))
+        };
         let groups = try_join_all([1, 2, 3].map(create)).await.expect("new groups");
         let written = futures_util::future::join_all(groups.iter().map(|group| group.write(5))).await;
         assert!(matches!(written[..], [Ok(5), Err(raft_actor::WriteError::NodeStopped { .. }), Ok(5)]), "{written:?}");

@@ -221,7 +221,11 @@ fn revision_rises_on_demand_when_no_member_holds_it_back() {
         let network = LocalNetwork::default();
         let disks = [1, 2, 3].map(SimDisk::new);
         let start_member = async |id: u64, version_max| {
-            let host = RaftHost::builder().node(id).transport(network.transport(id)).peers(local_peers(1..=3));
+            let host = RaftHost::builder()
+                .node(id)
+                .transport(network.transport(id))
+                .peers(local_peers(1..=3))
+                .found_if_empty();
             start(on_disk(host, &disks[id as usize - 1]).commands_version_max(version_max), ByHand(Timers::default()))
                 .await
         };
@@ -335,7 +339,11 @@ fn member_that_has_stopped_applying_is_not_revived_by_a_snapshot() {
         let network = LocalNetwork::default();
         let disks = [1, 2, 3].map(SimDisk::new);
         let host = |id: u64| {
-            let host = RaftHost::builder().node(id).transport(network.transport(id)).peers(local_peers(1..=3));
+            let host = RaftHost::builder()
+                .node(id)
+                .transport(network.transport(id))
+                .peers(local_peers(1..=3))
+                .found_if_empty();
             let settings = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
             on_disk(host, &disks[id as usize - 1]).settings(settings)
         };

@@ -134,7 +134,11 @@ impl Site {
 
     fn host(&self, id: u64) -> HostBuilder {
         let at = id as usize - 1;
-        let host = RaftHost::builder().node(id).transport(self.network.transport(id)).peers(local_peers(1..=3));
+        let host = RaftHost::builder()
+            .node(id)
+            .transport(self.network.transport(id))
+            .peers(local_peers(1..=3))
+            .found_if_empty();
         let host = host.disk(self.disks[at].process()).data_dir("/data").log_segment_bytes(64 << 10);
         host.placement(Placement::current_thread()).clock(Clock::of(Arc::clone(&self.calendars[at]) as _))
     }

@@ -130,7 +130,7 @@ async fn restore_that_keeps_indexes_uses_no_id_again() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
     let (_, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1).keep_indexes()).await;
-    let raft = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
+    let raft = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1])).found_if_empty()).await;
     let (new, new_id) = write(&raft, 3).await;
     assert!(new < lost && new_id > lost_id, "{new} after {lost}, {new_id} after {lost_id}");
     raft.shutdown().await;
@@ -152,7 +152,7 @@ async fn restore_refuses_the_positions_that_it_cuts_off() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
     let (kept, (lost, lost_id)) = lose_a_note(&network, place.path(), NewCluster::of(1)).await;
-    let first = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1]))).await;
+    let first = start(host_on_disk(&network, place.path(), 1).peers(local_peers([1])).found_if_empty()).await;
     let (new, new_id) = write(&first, 3).await;
     assert!(new_id > lost_id, "{new_id} after {lost_id}");
     first.snapshot().await.expect("saved");
@@ -169,7 +169,7 @@ async fn restore_refuses_the_positions_that_it_cuts_off() {
 async fn recovery_refuses_the_positions_that_it_cannot_vouch_for() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
-    let host = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3));
+    let host = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).found_if_empty();
     let (one, two, three) = tokio::join!(start(host(1)), start(host(2)), start(host(3)));
     let (kept, _) = write(&one, 1).await;
     while one.transfer_leadership(raft_actor::NodeId::new(1)).await.is_err() {}

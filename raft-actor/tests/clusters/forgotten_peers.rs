@@ -182,7 +182,7 @@ fn group_begins_after_its_founders_have_left_another_group() {
         // Host 1 is no configured peer of host 3.
         let configure = |id, builder: HostBuilder| match id {
             3 => builder.peers(local_peers([2])).join(),
-            _ => builder.peers(local_peers([1, 2])),
+            _ => builder.peers(local_peers([1, 2])).found_if_empty(),
         };
         let hosts = Hosts::start_with(configure).await;
         let options = GroupOptions::default().founders(local_peers(1..=3));

@@ -43,7 +43,7 @@ async fn full_disk_refuses_writes_but_serves_reads() {
         return;
     };
     let builder = RaftHost::builder().node(1).data_dir(place.path().join("data")).log_segment_bytes(1 << 20);
-    let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).found_if_empty();
     let raft = builder.start(Counter::default()).await.expect("it starts");
     assert_eq!(raft.write(5).await.expect("there is space"), 5);
     assert!(raft.admin().log_counts().disk_free_bytes.is_some_and(|free| free < 8 << 20));

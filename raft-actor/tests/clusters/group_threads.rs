@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, GroupOptions, Placement, RaftHandle, RaftHost, Settings, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
@@ -30,10 +31,11 @@ impl StateMachine for ThreadReporter {
 }
 
 /// Creates or opens the groups 1 to `groups`.
-async fn run_groups(host: &RaftHost, groups: u64) -> Vec<RaftHandle<ThreadReporter>> {
+async fn run_groups(host: &RaftHost, groups: u64, hosts: u64) -> Vec<RaftHandle<ThreadReporter>> {
     let mut members = Vec::new();
     for group in 1..=groups {
-        let options = GroupOptions::default().snapshot_every(10).log_tail(2);
+        let options =
+            founded_by_majority(GroupOptions::default().snapshot_every(10).log_tail(2), local_peers(1..=hosts));
         let member = match host.groups().contains_key(&group.into()) {
             true => host.open_group(group, ThreadReporter::default(), options).await,
             false => host.create_group(group, ThreadReporter::default(), options).await,
@@ -49,10 +51,10 @@ async fn groups_keep_their_data_with_any_number_of_threads() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
     let start = async |id, threads| {
-        let host = host_on_disk(&network, place.path(), id).peers(local_peers(1..=3));
+        let host = host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).found_if_empty();
         let host = host.placement(Placement::own_threads().apply_inline().group_threads(threads));
         let host = host.log_segment_bytes(256 << 10).start_host().await.expect("starts");
-        (run_groups(&host, 6).await, host)
+        (run_groups(&host, 6, 3).await, host)
     };
     let write_to_all = async |members: &[RaftHandle<ThreadReporter>]| {
         let writes = members.iter().flat_map(|member| (0..30).map(|_| async { member.session().write(()).await }));
@@ -84,10 +86,15 @@ async fn command_that_never_left_is_known_not_to_be_applied() {
     for id in 1..=2 {
         // Host 1 leads, and host 2 keeps following it when it cannot reach it.
         let election_timeout_ms_min = if id == 1 { 2_000 } else { 600_000 };
-        let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(local_peers(1..=2));
+        let host = RaftHost::builder()
+            .node(id)
+            .in_memory()
+            .transport(network.transport(id))
+            .peers(local_peers(1..=2))
+            .found_if_empty();
         let host = host.settings(Settings { election_timeout_ms_min, ..Settings::default() });
         let host = host.placement(Placement::own_threads().group_threads(2)).start_host().await.expect("starts");
-        hosts.push(run_groups(&host, 2).await);
+        hosts.push(run_groups(&host, 2, 2).await);
     }
     let follower = &hosts[1][1];
     assert_eq!(follower.write(()).await.expect("both hosts run"), 1);

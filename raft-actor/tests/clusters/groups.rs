@@ -73,6 +73,7 @@ impl MultiGroupCluster {
             .node(id)
             .transport(self.network.transport(id))
             .peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
             .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
             .placement(Placement::on_threads(&self.threads));
         let builder = if id > 3 { builder.join() } else { builder };
@@ -94,6 +95,7 @@ impl MultiGroupCluster {
     }
 
     async fn create_with<S: StateMachine + Default>(&self, group: u64, options: GroupOptions) -> Vec<RaftHandle<S>> {
+        let options = founded_by_majority(options, crate::support::local_peers(1..=3));
         let mut members = Vec::new();
         for id in 1..=3 {
             let member = self.host(id).create_group(group, S::default(), options.clone()).await;
@@ -238,7 +240,7 @@ async fn group_options_enable_lease_reads_from_start() {
 #[actix_rt::test]
 async fn invalid_lease_options_create_no_group() {
     let hosts = MultiGroupCluster::in_memory().await;
-    let options = GroupOptions::default().lease_reads(50);
+    let options = GroupOptions::default().founders([(1, "local:1")]).lease_reads(50);
     let error = hosts.host(1).create_group(7, Counter::default(), options).await.map(|_| ()).expect_err("too much");
     assert!(matches!(error, GroupError::Start(_)), "{error}");
     assert_eq!(ids(&hosts.host(1).groups()), [], "nothing is left of it");

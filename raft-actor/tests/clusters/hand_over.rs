@@ -70,7 +70,7 @@ impl Site {
 
     fn plain_host(&self, id: u64) -> HostBuilder {
         let peers = local_peers(1..=self.disks.len() as u64);
-        let host = RaftHost::builder().node(id).transport(self.network.transport(id)).peers(peers);
+        let host = RaftHost::builder().node(id).transport(self.network.transport(id)).peers(peers).found_if_empty();
         let host = host.disk(self.disks[id as usize - 1].process()).data_dir("/data").log_segment_bytes(64 << 10);
         host.placement(Placement::current_thread())
     }

@@ -143,7 +143,12 @@ async fn returning_node_catches_up() {
 #[tokio::test]
 async fn node_stops_with_its_last_handle() {
     let network = LocalNetwork::default();
-    let host = RaftHost::builder().node(1).in_memory().transport(network.transport(1)).peers([(1, "local:1")]);
+    let host = RaftHost::builder()
+        .node(1)
+        .in_memory()
+        .transport(network.transport(1))
+        .peers([(1, "local:1")])
+        .found_if_empty();
     let raft = host.start(Counter::default()).await.expect("starts");
     raft.write(1).await.expect("it is the majority");
     let stopped = raft.stopped();

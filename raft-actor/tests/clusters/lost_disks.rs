@@ -22,7 +22,7 @@ async fn create_counter_group(host: &RaftHost, group: u64, options: GroupOptions
 async fn wiped_single_founder_stops_permanently() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
-    let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1]));
+    let founder = || host_on_disk(&network, place.path(), 1).peers(local_peers([1])).found_if_empty();
     let first = start_counter(founder()).await;
     let _second = start_counter(host_on_disk(&network, place.path(), 2).join()).await;
     first.change_membership(DesiredMembership::of_voters([1, 2]).address(2, "local:2")).await.expect("grows");
@@ -45,10 +45,12 @@ async fn joining_host_bootstraps_once_and_keeps_data() {
     let place = tempfile::tempdir().expect("a directory");
     let joining = || host_on_disk(&network, place.path(), 1).join();
     start_counter(joining()).await.shutdown().await;
-    for (host, sum) in [(joining().found(), 1), (joining(), 2), (joining().found(), 3)] {
+    for (host, sum) in [(joining().found(), 1), (joining(), 2)] {
         let raft = start_counter(host).await;
         assert_eq!(raft.write(1).await.expect("it leads"), sum);
         raft.shutdown().await;
+        let refused = joining().found().start(Counter::default()).await.err();
+        assert!(matches!(refused, Some(StartError::AlreadyFounded { .. })), "{refused:?}");
     }
 }
 
@@ -57,13 +59,15 @@ async fn joining_host_bootstraps_once_and_keeps_data() {
 async fn new_disk_votes_only_in_group_that_added_it() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
-    let builder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=5));
+    let builder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=5)).found_if_empty();
     let mut hosts = Vec::new();
     let mut one = Vec::new();
     let mut two = Vec::new();
     for id in 1..=5 {
         let host = builder(id).start_host().await.expect("starts");
-        one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
+        one.push(
+            create_counter_group(&host, 1, founded_by_majority(GroupOptions::default(), local_peers(1..=5))).await,
+        );
         if id >= 3 {
             two.push(
                 create_counter_group(&host, 2, founded_by_majority(GroupOptions::default(), local_peers(3..=5))).await,
@@ -142,11 +146,17 @@ async fn new_disk_that_founds_a_group_again_gets_no_entries() {
     let mut hosts = Vec::new();
     let mut one = Vec::new();
     let mut two = Vec::new();
-    let start_host = async |builder: HostBuilder| builder.peers(local_peers(1..=3)).start_host().await.expect("starts");
+    let start_host = async |builder: HostBuilder| {
+        builder.peers(local_peers(1..=3)).found_if_empty().start_host().await.expect("starts")
+    };
     for id in 1..=3 {
         let host = start_host(host_on_disk(&network, place.path(), id)).await;
-        one.push(create_counter_group(&host, 1, GroupOptions::default()).await);
-        two.push(create_counter_group(&host, 2, GroupOptions::default()).await);
+        one.push(
+            create_counter_group(&host, 1, founded_by_majority(GroupOptions::default(), local_peers(1..=3))).await,
+        );
+        two.push(
+            create_counter_group(&host, 2, founded_by_majority(GroupOptions::default(), local_peers(1..=3))).await,
+        );
         hosts.push(host);
     }
     two[0].transfer_leadership(raft_actor::NodeId::new(1)).await.expect("all run");
@@ -167,7 +177,9 @@ async fn host_with_installed_snapshot_remembers_disks_after_restart() {
     let network = LocalNetwork::default();
     let place = tempfile::tempdir().expect("a directory");
     let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
-    let founder = |id| host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).settings(no_tail.clone());
+    let founder = |id| {
+        host_on_disk(&network, place.path(), id).peers(local_peers(1..=3)).found_if_empty().settings(no_tail.clone())
+    };
     let mut nodes = Vec::new();
     for id in 1..=3 {
         nodes.push(start_counter(founder(id)).await);
@@ -233,6 +245,8 @@ async fn directory_that_has_only_heard_heartbeats_enters_another_founding() {
         wipe("3");
 
         let (founder, other) = if founds_itself { (2, 3) } else { (3, 2) };
+        // A start without the order frees a directory from the leader that it has heard.
+        start_counter(joining(founder)).await.shutdown().await;
         let founder = start_counter(joining(founder).found()).await;
         let _other = start_counter(joining(other)).await;
         let both = DesiredMembership::of_voters([2, 3]).address(other, format!("local:{other}"));

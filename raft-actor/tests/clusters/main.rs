@@ -6,6 +6,7 @@ mod changed_builds;
 mod date_and_random;
 mod deposed_leader;
 mod events;
+mod explicit_founding;
 mod feed_positions;
 mod follower_reads;
 mod forgotten_peers;

@@ -51,7 +51,7 @@ fn with_nodes(test: impl AsyncFnOnce(&[Node])) {
             let transport = TestTransport { local: network.transport(id), inbound: Arc::clone(&inbound) };
             let host =
                 RaftHost::builder().node(id).in_memory().transport(transport).placement(Placement::current_thread());
-            let host = host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))));
+            let host = host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}")))).found_if_empty();
             let (host, raft) = host.start_host_with(Counter::default()).await.expect("it starts");
             nodes.push(Node { id: id.into(), host, raft, inbound });
         }

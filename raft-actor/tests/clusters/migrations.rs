@@ -39,7 +39,7 @@ impl Site {
     /// Returns a host that allows mixed builds. Each schema is another executable.
     fn plain_host<S: StateMachine>(&self, id: u64) -> HostBuilder {
         let host = host_on_disk(&self.network, self.place.path(), id).cluster("bank");
-        let host = host.peers(local_peers(1..=self.founders.max(id))).switch_pause_max(LONG_TIMEOUT);
+        let host = host.peers(local_peers(1..=self.founders.max(id))).found_if_empty().switch_pause_max(LONG_TIMEOUT);
         let host = host.executable(u64::from(S::HOOKS.schema.number()) + 1);
         if id > self.founders { host.join() } else { host }
     }

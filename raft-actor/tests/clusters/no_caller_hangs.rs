@@ -208,6 +208,7 @@ async fn start_nodes(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<
             .node(node)
             .transport(KillableTransport { inner: network.transport(node), trigger: at(NodePart::Send) })
             .peers((1..=nodes).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
             .settings(Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() })
             .log_storage(KillableLog {
                 inner: MemoryLog::new(),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::internal::clock::Clock;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::{GroupWrite, LogStorage, MemoryLog};
@@ -40,7 +41,9 @@ async fn cluster(network: &LocalNetwork, disk: Option<&SimDisk>) -> (Vec<RaftHos
     let mut members = Vec::new();
     for id in 1..=3 {
         let host = start(network, id, 3, disk.filter(|_| id == 3)).await;
-        members.push(create(&host, GroupOptions::default()).await.expect("a new group"));
+        members.push(
+            create(&host, founded_by_majority(GroupOptions::default(), local_peers(1..=3))).await.expect("a new group"),
+        );
         hosts.push(host);
     }
     members[0].write(0).await.expect("a majority is there");
@@ -134,7 +137,9 @@ fn crash_at_any_point_leaves_old_member_tombstone_or_new_member() {
             let network = LocalNetwork::default();
             let disk = SimDisk::new(run.into()).with_instant_syncs();
             let host = start(&network, 1, 1, Some(&disk)).await;
-            let old = create(&host, GroupOptions::default()).await.expect("a new group");
+            let old = create(&host, founded_by_majority(GroupOptions::default(), local_peers([1])))
+                .await
+                .expect("a new group");
             old.write(5).await.expect("it is alone");
             old.snapshot().await.expect("a disk that works");
             let term = old.status().term;

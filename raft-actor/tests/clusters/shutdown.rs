@@ -5,6 +5,7 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use actix_rt::task::yield_now;
 use futures_util::future::join_all;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::log_storage::{GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup, Wal, WalOptions};
 use raft_actor::transport::LocalNetwork;
@@ -121,7 +122,10 @@ async fn busy_log_is_closed_at_shutdown() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     let place = tempfile::tempdir().expect("a directory");
     let (host, gate) = start_gated_host(&thread, &place).await;
-    let counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
+    let counter = host
+        .create_group(7, Counter::default(), founded_by_majority(GroupOptions::default(), [(1, "local:1")]))
+        .await
+        .expect("a new group");
     assert_eq!(counter.write(5).await.expect("it decides alone"), 5);
     gate.shut();
     gate.wait_until_blocked();
@@ -140,7 +144,10 @@ async fn old_writes_do_not_affect_reopened_group() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     let place = tempfile::tempdir().expect("a directory");
     let (host, gate) = start_gated_host(&thread, &place).await;
-    let mut counter = host.create_group(7, Counter::default(), GroupOptions::default()).await.expect("a new group");
+    let mut counter = host
+        .create_group(7, Counter::default(), founded_by_majority(GroupOptions::default(), [(1, "local:1")]))
+        .await
+        .expect("a new group");
     let mut acknowledged = 0;
     for _ in 0..20 {
         let before = counter.write(1).await.expect("it decides alone");

@@ -52,7 +52,11 @@ release!(only_till_rises, 1, 1, #[actor] pub(super) till: Till);
 release!(both_rise, 2, 2, #[actor] pub(super) till: Till);
 
 async fn start<S: StateMachine>(disk: &SimDisk, build: u64, state: S) -> RaftHandle<S> {
-    let host = RaftHost::builder().node(1).transport(LocalNetwork::default().transport(1)).peers(local_peers(1..=1));
+    let host = RaftHost::builder()
+        .node(1)
+        .transport(LocalNetwork::default().transport(1))
+        .peers(local_peers(1..=1))
+        .found_if_empty();
     let host = host.disk(disk.process()).data_dir("/data").log_segment_bytes(64 << 10).executable(build);
     host.placement(Placement::current_thread()).start(state).await.expect("it starts").with_timeout(LONG_TIMEOUT)
 }

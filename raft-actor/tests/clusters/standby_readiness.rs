@@ -33,6 +33,7 @@ async fn start(network: &LocalNetwork, data: &Path, node: u64, executable: u64) 
         .node(node)
         .transport(network.transport(node))
         .peers([(1, "local:1"), (2, "local:2"), (3, "local:3")])
+        .found_if_empty()
         .data_dir(data.join(node.to_string()))
         .executable(executable)
         .one_build_at_a_time();

@@ -21,7 +21,7 @@ pub(crate) fn host_on_disk(network: &LocalNetwork, place: &Path, id: u64) -> Hos
 
 /// Builds host 1 as a cluster of its own.
 pub(crate) fn single_host(network: &LocalNetwork) -> HostBuilder {
-    RaftHost::builder().node(1).transport(network.transport(1)).peers(local_peers([1]))
+    RaftHost::builder().node(1).transport(network.transport(1)).peers(local_peers([1])).found_if_empty()
 }
 
 /// Stops all nodes, and then starts them again.
@@ -43,7 +43,7 @@ pub(crate) fn in_virtual_time(test: impl Future<Output = ()>) {
 /// Builds host `id` of `hosts`, in memory and on this thread.
 pub(crate) fn host_on_this_thread(network: &LocalNetwork, id: u64, hosts: u64) -> HostBuilder {
     let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
-    host.peers(local_peers(1..=hosts)).placement(Placement::current_thread())
+    host.peers(local_peers(1..=hosts)).found_if_empty().placement(Placement::current_thread())
 }
 
 /// Returns the present value of one of the node's gauges.

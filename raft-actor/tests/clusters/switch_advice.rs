@@ -52,7 +52,9 @@ impl Site {
         options: impl Fn(HostBuilder) -> HostBuilder,
     ) -> RaftHandle<S> {
         self.stop(id).await;
-        let host = host_on_disk(&self.network, self.data.path(), id).peers(local_peers(1..=self.nodes.len() as u64));
+        let host = host_on_disk(&self.network, self.data.path(), id)
+            .peers(local_peers(1..=self.nodes.len() as u64))
+            .found_if_empty();
         let host = options(host.executable(build).one_build_at_a_time());
         let raft = host.start(S::default()).await.expect("it starts").with_timeout(LONG_TIMEOUT);
         self.nodes[id as usize - 1] = Some(raft.admin());

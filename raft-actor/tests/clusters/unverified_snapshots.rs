@@ -135,6 +135,7 @@ impl Cluster {
             .node(id)
             .transport(self.network.transport(id))
             .peers((1..=self.voters).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
             .data_dir(self.data.path().join(id.to_string()))
             .log_tail(0)
             .switch_pause_max(TIMEOUT)

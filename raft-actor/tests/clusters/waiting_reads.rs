@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use raft_actor::internal::clock::Clock;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, LocalCluster, RaftClient, RaftHandle, RaftHost, ReadError, Role};
@@ -93,7 +94,14 @@ fn busy_thread_tells_only_followers_with_waiters_at_once() {
         let mut followers = Vec::new();
         let mut waiters = Vec::new();
         for group in 0..100 {
-            let create = |host| RaftHost::create_group(host, group + 1, Counter::default(), GroupOptions::default());
+            let create = |host| {
+                RaftHost::create_group(
+                    host,
+                    group + 1,
+                    Counter::default(),
+                    founded_by_majority(GroupOptions::default(), crate::support::local_peers(1..=2)),
+                )
+            };
             let mut members = try_join_all(hosts.iter().map(create)).await.expect("a new group");
             members[0].with_timeout(LONG_TIMEOUT).read(()).await.expect("served");
             members.sort_by_key(|member| member.status().role == Role::Leader);

@@ -18,7 +18,7 @@ use raft_test_support::warnings::Warnings;
 
 fn alone() -> HostBuilder {
     let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
-    host.peers([(1, "local:1")]).check_state_every(Duration::ZERO)
+    host.peers([(1, "local:1")]).found_if_empty().check_state_every(Duration::ZERO)
 }
 
 /// Runs a test in virtual time, with a node on the same thread.

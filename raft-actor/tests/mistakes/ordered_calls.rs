@@ -80,8 +80,12 @@ async fn failures_are_reported_and_stop_no_later_call() {
     let warnings = Warnings::default();
     let limits = QueueLimits { command_bytes_max: 500, ..QueueLimits::default() };
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
-    let host =
-        RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let host = RaftHost::builder()
+        .node(1)
+        .in_memory()
+        .transport(LocalNetwork::default().transport(1))
+        .peers([(1, "local:1")])
+        .found_if_empty();
     let raft = host
         .placement(Placement::current_thread())
         .supervised()
@@ -134,8 +138,12 @@ async fn first_call_raises_the_revision_of_an_existing_group() {
 async fn backlog_at_an_old_revision_is_served_with_one_warning() {
     let warnings = Warnings::default();
     let _subscribed = tracing::subscriber::set_default(warnings.clone());
-    let host =
-        RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let host = RaftHost::builder()
+        .node(1)
+        .in_memory()
+        .transport(LocalNetwork::default().transport(1))
+        .peers([(1, "local:1")])
+        .found_if_empty();
     let raft =
         host.placement(Placement::current_thread()).commands_version_max(0).start(Chat::default()).await.unwrap();
     for total in [2_000, 4_000] {
@@ -153,7 +161,7 @@ fn new_group_orders_calls_without_its_late_founder() {
         let network = LocalNetwork::default();
         let founders = join_all([1, 2, 3].map(async |id| {
             let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id));
-            let host = host.peers([(1, "local:1"), (2, "local:2"), (3, "local:3")]);
+            let host = host.peers([(1, "local:1"), (2, "local:2"), (3, "local:3")]).found_if_empty();
             host.placement(Placement::current_thread()).start(Chat::default()).await.unwrap()
         }))
         .await;

@@ -79,7 +79,12 @@ async fn start(data: &Data) -> (LocalCluster<Purse>, Arc<AtomicU64>) {
 }
 
 fn alone() -> raft_actor::HostBuilder {
-    RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")])
+    RaftHost::builder()
+        .node(1)
+        .in_memory()
+        .transport(LocalNetwork::default().transport(1))
+        .peers([(1, "local:1")])
+        .found_if_empty()
 }
 
 async fn sums(cluster: &LocalCluster<Purse>) -> Vec<u64> {
@@ -263,8 +268,15 @@ impl StateMachine for Blocking {
 async fn call_that_has_timed_out_in_its_rehearsal_does_not_reach_the_next_leader() {
     let network = LocalNetwork::default();
     let peers = [(1, "local:1"), (2, "local:2")];
-    let node =
-        |id: u64| RaftHost::builder().node(id).in_memory().transport(network.transport(id)).peers(peers).supervised();
+    let node = |id: u64| {
+        RaftHost::builder()
+            .node(id)
+            .in_memory()
+            .transport(network.transport(id))
+            .peers(peers)
+            .found_if_empty()
+            .supervised()
+    };
     // The leader must not change by itself while the caller waits.
     let settings = || raft_actor::consensus::Settings { election_timeout_ms_min: 4_000, ..Default::default() };
     let [one, two] = [1, 2].map(|id| node(id).settings(settings()).start(Blocking::default()));

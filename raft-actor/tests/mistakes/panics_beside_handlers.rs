@@ -77,7 +77,7 @@ impl StateMachine for Desk {
 
 fn alone() -> raft_actor::HostBuilder {
     let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
-    host.peers([(1, "local:1")]).supervised()
+    host.peers([(1, "local:1")]).found_if_empty().supervised()
 }
 
 fn count_lines(warnings: &Warnings, text: &str) -> usize {

@@ -74,7 +74,7 @@ fn with_hall(test: impl AsyncFnOnce(RaftHandle<Hall>, &dyn Fn() -> u64)) {
         let hall = Hall::default();
         let clones = Arc::clone(&hall.ballast.0);
         let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
-        let host = host.peers([(1, "local:1")]).placement(Placement::current_thread());
+        let host = host.peers([(1, "local:1")]).found_if_empty().placement(Placement::current_thread());
         let raft = host.check_state_every(Duration::ZERO).start(hall).await.unwrap().with_timeout(PATIENCE);
         raft.admit(0).await.unwrap();
         clones.store(0, Ordering::Relaxed);

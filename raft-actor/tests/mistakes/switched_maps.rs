@@ -64,7 +64,7 @@ struct Site {
 impl Site {
     fn host(&self, id: u64, executable: u64) -> HostBuilder {
         let host = RaftHost::builder().node(id).data_dir(self.data.of_node(id)).transport(self.network.transport(id));
-        host.peers((1..=3).map(|id| (id, format!("local:{id}")))).executable(executable).supervised()
+        host.peers((1..=3).map(|id| (id, format!("local:{id}")))).found_if_empty().executable(executable).supervised()
     }
 
     async fn start<S: StateMachine + Default>(&self, id: u64, executable: u64) -> RaftHandle<S> {

@@ -136,6 +136,7 @@ impl<S: StateMachine + Snapshot + Default> PlainGroups<S> {
             let mut members = Vec::new();
             for host in &self.hosts {
                 let group_options = GroupOptions::default()
+                    .founders(self.setup.founders())
                     .queue_limits(options.queue_limits())
                     .snapshot_every(options.entries_between_snapshots());
                 members.push(host.create_group(group, S::default(), group_options).await?);

@@ -59,7 +59,7 @@ impl HostSetup {
             setup.founders.insert(id, address);
             builders.push(builder);
         }
-        let builders = builders.into_iter().map(|builder| builder.peers(setup.founders.clone())).collect();
+        let builders = builders.into_iter().map(|builder| builder.peers(setup.founders.clone()).found()).collect();
         Ok((setup, builders))
     }
 
@@ -85,6 +85,11 @@ impl HostSetup {
     pub(super) fn restarting_host(&self, id: u64) -> io::Result<HostBuilder> {
         let (_, builder) = self.bind(id, &self.founders[&id])?;
         Ok(builder.peers(self.founders.clone()))
+    }
+
+    /// Returns the ids and the addresses of the founders.
+    pub(super) fn founders(&self) -> BTreeMap<u64, String> {
+        self.founders.clone()
     }
 
     /// Returns whether this is the slow host. If one host is slow, it is the last founder.

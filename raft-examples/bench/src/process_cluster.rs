@@ -90,7 +90,7 @@ impl ProcessCluster {
             certificates,
         };
         for id in 1..=options.nodes() {
-            processes.restart(id)?;
+            processes.start_node(id, true)?;
         }
         processes.leader().await?;
         Ok(processes)
@@ -98,6 +98,10 @@ impl ProcessCluster {
 
     /// Starts a stopped node with its former data.
     pub(super) fn restart(&mut self, id: u64) -> Result<(), BenchError> {
+        self.start_node(id, false)
+    }
+
+    fn start_node(&mut self, id: u64, founds: bool) -> Result<(), BenchError> {
         let Addresses { raft, http } = &self.nodes.addresses[&id];
         let mut command = Command::new(&self.program);
         command
@@ -114,6 +118,9 @@ impl ProcessCluster {
         }
         if env::var_os("RUST_LOG").is_none() {
             command.env("RUST_LOG", "error");
+        }
+        if founds {
+            command.arg("--init");
         }
         if id > self.founders {
             command.arg("--join");

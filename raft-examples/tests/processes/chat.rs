@@ -171,7 +171,7 @@ fn operators_reach_all_nodes_below_the_scope() {
 #[test]
 fn events_end_if_a_program_stops_its_server_before_its_node() {
     let mut cluster = ProcessCluster::new(Program::plain(example_path("web_service")), kv::ELECTION_TIMEOUT_MS);
-    cluster.add_command(&format!("1 {} {}", cluster.ports.http(0), cluster.ports.raft(0)));
+    cluster.add_command(&format!("1 {} {} --init", cluster.ports.http(0), cluster.ports.raft(0)));
     let mut cluster = cluster.elected();
     let token = raft_test_clusters::local_bearer();
     let request =

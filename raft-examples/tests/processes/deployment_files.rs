@@ -156,7 +156,7 @@ fn systemd_unit_starts_and_reloads_an_embedded_node() {
     let peer = format!("1={raft}");
     let variables = [("ID", "1"), ("CLUSTER", "lobby"), ("LISTEN", &raft), ("HTTP", &http), ("PEER", &peer)];
     let variables = variables.map(|(name, value)| (format!("LOBBY_{name}"), value.to_owned()));
-    cluster.add_command(&options).variables.extend(variables);
+    cluster.add_command(&format!("{options} --init")).variables.extend(variables);
 
     let mut cluster = cluster.started();
     let node = cluster.ports.client(0);

@@ -22,11 +22,11 @@ fn start(example: &mut Process) {
     example.try_start(|command| command.stdin(Stdio::piped()).env_remove("RUST_LOG")).expect("it can be started");
 }
 
-/// Starts three nodes. Their arguments are their id, `more`, and the addresses of all.
-fn start_three(program: &Path, more: &str) -> ProcessCluster {
+/// Starts three nodes. Their arguments are their id, `more`, the addresses of all, and `last`.
+fn start_three(program: &Path, more: &str, last: &str) -> ProcessCluster {
     let mut cluster = ProcessCluster::new(Program::plain(program), kv::ELECTION_TIMEOUT_MS);
     let addresses = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(" ");
-    (1..=3).for_each(|id| start(cluster.add_command(&format!("{id} {more} {addresses}"))));
+    (1..=3).for_each(|id| start(cluster.add_command(&format!("{id} {more} {addresses} {last}"))));
     cluster
 }
 
@@ -108,7 +108,7 @@ fn remote_client_example_counts_across_processes() {
 
 #[test]
 fn chat_shows_every_line_at_every_node() {
-    let mut cluster = start_three(&example_path("remote_nodes"), "");
+    let mut cluster = start_three(&example_path("remote_nodes"), "", "");
     for node in &mut cluster.nodes {
         node.type_line("hello");
     }
@@ -128,7 +128,7 @@ fn web_example_reserves_each_seat_once() {
 
 /// Runs the web service as three processes, and stops one of them.
 pub(crate) fn seats_are_reserved_once(program: &Path) {
-    let mut cluster = start_three(program, "127.0.0.1:0");
+    let mut cluster = start_three(program, "127.0.0.1:0", "--init");
     let urls = [0, 1, 2].map(|at| &cluster.nodes[at]).map(|node| {
         eventually("the node serves", || node.printed().trim().rsplit_once(' ').map(|(_, url)| url.to_owned()))
     });

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use actix_web::{App, HttpServer};
+use raft_actor::internal::founded_by_majority;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::web::{AdminAccess, PageOptions, host_routes, page};
 use raft_actor::{ApplyContext, Digest, GroupOptions, RaftClient, RaftHandle, RaftHost, StateMachine};
@@ -47,9 +48,22 @@ async fn start() -> (Vec<Client>, Vec<RaftHandle<Faulty>>) {
     let mut members = Vec::new();
     for ((id, listener), url) in (1..).zip(listeners).zip(&urls) {
         let host = RaftHost::builder().node(id).in_memory().transport(network.transport(id)).http_url(url);
-        let host = host.peers((1..=3).map(|peer| (peer, format!("local:{peer}")))).start_host().await.expect("starts");
+        let host = host
+            .peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
+            .start_host()
+            .await
+            .expect("starts");
         for group in 1..=GROUPS {
-            members.push(host.create_group(group, Faulty(id, false), GroupOptions::default()).await.expect("starts"));
+            members.push(
+                host.create_group(
+                    group,
+                    Faulty(id, false),
+                    founded_by_majority(GroupOptions::default(), (1..=3).map(|peer| (peer, format!("local:{peer}")))),
+                )
+                .await
+                .expect("starts"),
+            );
         }
         let options = options.clone();
         let app = move || {

@@ -65,8 +65,10 @@ async fn run_node(args: &[std::ffi::OsString]) {
     let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
     let host =
         RaftHost::builder().node(id as u64).cluster("jobs").data_dir(words[0]).settings(settings).snapshot_every(50);
-    let host =
-        host.transport(Tcp::bind(words[id]).expect("a free port")).peers((1_u64..).zip(words[1..].iter().copied()));
+    let host = host
+        .transport(Tcp::bind(words[id]).expect("a free port"))
+        .peers((1_u64..).zip(words[1..].iter().copied()))
+        .found_if_empty();
     let raft = host.start(Jobs::default()).await.expect("starts");
     let options = DeliveryOptions::default().claim_for(Duration::from_secs(1));
     raft.deliver_with(Worker.start().recipient(), options).await.expect("the node runs until it is killed");

@@ -19,6 +19,7 @@ mod deployment_files;
 mod dev_cluster;
 mod entity_tasks;
 mod examples;
+mod explicit_founding;
 mod export;
 mod fatal_entry;
 mod from_postgres;

@@ -40,7 +40,8 @@ async fn start(id: u64, directory: &Path, network: &LocalNetwork) -> Result<Raft
         .data_dir(directory.join(format!("data-{id}")))
         .log_segment_bytes(16 << 10)
         .transport(network.transport(id))
-        .peers(NODES.map(|peer| (peer, format!("local:{peer}"))));
+        .peers(NODES.map(|peer| (peer, format!("local:{peer}"))))
+        .found_if_empty();
     Ok(builder.start(database).await?.with_timeout(Duration::from_secs(60)))
 }
 

@@ -24,6 +24,7 @@
 //! | `receipts`, `link_window` | how many bytes a connection leaves in the network |
 //! | `send_queue` | messages that wait to be written |
 //! | `moved_peers` | noticing that a peer has moved for good |
+//! | `address_check` | finding out which nodes answer at an address, before a founding |
 //! | `seed_discovery` | finding the members of a cluster through one of them |
 //! | `probes` | what listens at an address, and whether large packets reach a peer |
 //! | `socket` | options of the operating system's sockets |
@@ -53,6 +54,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 mod address;
+mod address_check;
 mod client_answers;
 mod client_frames;
 mod client_roles;
@@ -79,6 +81,8 @@ pub(crate) mod socket;
 mod urgent_connection;
 
 pub use address::{AddressError, NodeAddress};
+#[doc(hidden)]
+pub use address_check::AddressCheck;
 pub use counters::{TcpCounterKind, TcpCounters};
 pub use options::TcpOptions;
 
@@ -127,6 +131,7 @@ pub struct Tcp {
     local: SocketAddr,
     advertised: Option<String>,
     seeds: Vec<String>,
+    address_questions: Option<tokio::sync::mpsc::Receiver<address_check::Question>>,
     options: TcpOptions,
     counters: Arc<TcpCounters>,
     dialer: Dialer,
@@ -150,6 +155,7 @@ impl Tcp {
             local,
             advertised: None,
             seeds: Vec::new(),
+            address_questions: None,
             options: TcpOptions::default(),
             counters: Arc::new(TcpCounters::new()),
             dialer: Dialer::of_system(),
@@ -302,7 +308,10 @@ impl Transport for Tcp {
             .tls
             .clone()
             .map(|tls| AbortTaskOnDrop::spawn(async move { match tls.reload_certificates_forever().await {} }));
-        Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew] }))
+        let check = self
+            .address_questions
+            .map(|questions| AbortTaskOnDrop::spawn(address_check::answer_questions(Rc::clone(&shared), questions)));
+        Ok(Rc::new(TcpOutbound { shared, _tasks: [Some(accept), Some(find), renew, check] }))
     }
 
     fn address(&self) -> String {
@@ -396,7 +405,7 @@ impl TransportState {
 /// A started transport. Dropping it frees the port at once and ends all its tasks.
 struct TcpOutbound {
     shared: Rc<TransportState>,
-    _tasks: [Option<AbortTaskOnDrop>; 3],
+    _tasks: [Option<AbortTaskOnDrop>; 4],
 }
 
 impl Outbound for TcpOutbound {

@@ -76,7 +76,12 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
 
 /// Takes the addresses from a member's answer. `seed` is the member's address, if the operator has given it. With
 /// `takes_all`, this host also connects to members that it did not know.
-fn record_member_addresses(shared: &Rc<TransportState>, seed: Option<&str>, welcome: &ClientWelcome, takes_all: bool) {
+pub(super) fn record_member_addresses(
+    shared: &Rc<TransportState>,
+    seed: Option<&str>,
+    welcome: &ClientWelcome,
+    takes_all: bool,
+) {
     if let Some(seed) = seed
         && !shared.outgoing.borrow().is_connected(welcome.hello.node)
     {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::{GroupId, GroupOptions, RaftHandle, RaftHost};
 use raft_test_clusters::TcpCluster;
@@ -17,7 +18,15 @@ async fn start_with_groups(groups: [u64; 2]) -> (TcpCluster<RaftHost>, Vec<RaftH
     let mut members = Vec::new();
     for host in hosts.running.values() {
         for group in groups {
-            members.push(host.create_group(group, Counter::default(), GroupOptions::default()).await.unwrap());
+            members.push(
+                host.create_group(
+                    group,
+                    Counter::default(),
+                    founded_by_majority(GroupOptions::default(), (1..=3).map(|id| (id, hosts.address(id)))),
+                )
+                .await
+                .unwrap(),
+            );
         }
     }
     (hosts, members)

@@ -76,6 +76,8 @@ pub struct Process {
     pub survives_file_size_limit: bool,
     /// Whether a node gets `--insecure`, so that the test needs no credential. By default, a server of the current build does.
     pub is_insecure: bool,
+    /// Whether a node with `--peer` and without `--join` gets `--init`. That ends as soon as its directory has an identity.
+    pub may_found: bool,
     dir: PathBuf,
     output: PathBuf,
     child: Option<Child>,
@@ -95,6 +97,7 @@ impl Process {
             is_insecure,
             threads: None,
             survives_file_size_limit: false,
+            may_found: true,
             dir,
             output,
             child: None,
@@ -139,6 +142,11 @@ impl Process {
         }
         let threads = env::var(THREADS_VARIABLE).ok().or(self.threads.map(|threads| threads.to_string()));
         let mut args = self.args.clone();
+        self.note_first_start();
+        let has = |option: &str| self.args.iter().any(|arg| arg == option);
+        if self.may_found && has("--peer") && !has("--join") && !has("--init") {
+            args.push("--init".to_owned());
+        }
         args.extend(threads.filter(|_| self.program.has_thread_option).map(|count| format!("--host-threads={count}")));
         let is_node = args.first().is_some_and(|word| word == "node" || word == "dev" || word.starts_with("--"));
         if self.is_insecure && is_node && !args.iter().any(|word| word == "--insecure" || word == "--secret") {
@@ -152,6 +160,13 @@ impl Process {
         let _one_at_a_time = lock_out_forks();
         self.child = Some(adjust(&mut command).spawn()?);
         Ok(())
+    }
+
+    fn note_first_start(&mut self) {
+        let data_dir = self.args.iter().skip_while(|arg| *arg != "--data-dir").nth(1);
+        if data_dir.is_some_and(|data_dir| self.dir.join(data_dir).join("identity").exists()) {
+            self.may_found = false;
+        }
     }
 
     /// Starts a server, and waits until it says that it serves.
@@ -181,6 +196,7 @@ impl Process {
             let _ = child.kill();
             let _ = child.wait();
         }
+        self.note_first_start();
     }
 
     /// Asks the process to stop with SIGTERM, and waits until it has.

@@ -38,7 +38,7 @@ impl ProcessCluster {
         Self { nodes, clients, ports, dir, program, election_timeout_ms, founder_args, _temporary }
     }
 
-    /// Adds the initial members, which know each other by `--peer`. Spaces separate their further options.
+    /// Adds the initial members, which know each other by `--peer`, and get `--init` at their first start. Spaces separate their further options.
     pub fn with_founders(mut self, size: usize, options: &str) -> Self {
         for at in 0..size {
             let peers = Vec::from_iter((0..size).map(|to| format!("--peer {}={}", to + 1, self.ports.route(at, to))));

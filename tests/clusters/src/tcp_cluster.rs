@@ -71,7 +71,10 @@ impl<H> TcpCluster<H> {
     fn builder(&mut self, id: u64) -> HostBuilder {
         assert!(!self.running.contains_key(&id), "host {id} still runs");
         let host = RaftHost::builder().node(id).cluster(self.name).data_dir(self.data_dir(id));
-        let host = host.settings(self.settings.clone()).peers((1..=self.founders).map(|to| (to, self.route(id, to))));
+        let host = host
+            .settings(self.settings.clone())
+            .peers((1..=self.founders).map(|to| (to, self.route(id, to))))
+            .found_if_empty();
         let host = if id > self.founders { host.join() } else { host };
         if let Some(network) = &self.local_network {
             return host.transport(network.transport(id));

@@ -120,7 +120,7 @@ impl RunningShop {
     async fn start(disk: &SimDisk, view: ActorView) -> Self {
         let builder = RaftHost::builder().node(1).cluster("released").disk(disk.process()).data_dir(DATA);
         let builder = builder.log_segment_bytes(16 << 10).transport(LocalNetwork::default().transport(1));
-        let raft = builder.peers([(1, "local:1")]).start(Shop::new()).await.expect("the host starts");
+        let raft = builder.peers([(1, "local:1")]).found_if_empty().start(Shop::new()).await.expect("the host starts");
         Self { raft: raft.with_timeout(WAIT_MAX), view }
     }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use raft_actor::Snapshot;
 use raft_actor::handle::RepairOptions;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
@@ -155,7 +156,7 @@ async fn start(disks: &Disks, executable: u64) -> RaftHost {
 
 /// The states are checked only on request, so that each run writes the same entries.
 fn options() -> GroupOptions {
-    GroupOptions::default().check_state_every(Duration::ZERO)
+    founded_by_majority(GroupOptions::default().check_state_every(Duration::ZERO), [(1, "local:1")])
 }
 
 /// Ends the process, so that no state of a stop can take the place of a replay.

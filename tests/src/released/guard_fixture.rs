@@ -2,6 +2,7 @@
 //! and the state of a stop. Builds have written data with these commands, so they must never change.
 
 use raft_actor::handle::RepairOptions;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, GroupOptions, RaftHost, StateMachine, WriteError};
@@ -42,7 +43,8 @@ async fn start(disks: &Disks) -> RaftHost {
 }
 
 fn options(group: u64) -> GroupOptions {
-    if group == 3 { GroupOptions::default().supervised() } else { GroupOptions::default() }
+    let options = founded_by_majority(GroupOptions::default(), [(1, "local:1")]);
+    if group == 3 { options.supervised() } else { options }
 }
 
 pub(super) async fn write() -> Disks {

@@ -18,7 +18,7 @@ const ANY_PORT: &str = "127.0.0.1:0";
 
 fn host_builder(node: u64, tcp: Tcp, founder: SocketAddr) -> HostBuilder {
     let builder = RaftHost::builder().node(node).cluster("released").disk(SimDisk::new(node).process()).data_dir(DATA);
-    builder.transport(tcp).peers([(1, founder.to_string())])
+    builder.transport(tcp).peers([(1, founder.to_string())]).found_if_empty()
 }
 
 /// Returns the frame with which node 2 greets node 1, with its length field.

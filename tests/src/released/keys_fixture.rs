@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use raft_actor::internal::disk::Disk;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupOptions, RaftHandle, RaftHost, WriteError};
@@ -41,7 +42,9 @@ async fn write_group<S: AnyRegister>(raft: RaftHandle<S>) {
 }
 
 pub(super) async fn write() -> Disks {
-    let (disks, options) = (Disks::from([(1, SimDisk::new(1))]), || GroupOptions::default().log_tail(0));
+    let (disks, options) = (Disks::from([(1, SimDisk::new(1))]), || {
+        founded_by_majority(GroupOptions::default().log_tail(0), [(1, "local:1")])
+    });
     let (host, process) = start(&disks).await;
     write_group(host.create_group(1, Register::default(), options()).await.expect("it is new")).await;
     write_group(host.create_group(2, DiskRegister::open(process), options()).await.expect("it is new")).await;

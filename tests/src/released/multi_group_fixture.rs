@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft_actor::internal::disk::Disk;
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{GroupError, GroupOptions, RaftHandle, RaftHost};
@@ -54,7 +55,7 @@ impl RunningGroups {
 }
 
 fn options() -> GroupOptions {
-    GroupOptions::default().snapshot_every(25).log_tail(5)
+    founded_by_majority(GroupOptions::default().snapshot_every(25).log_tail(5), [(1, "local:1")])
 }
 
 async fn start_host(process: &Arc<dyn Disk>) -> RaftHost {
@@ -65,7 +66,8 @@ async fn start_host(process: &Arc<dyn Disk>) -> RaftHost {
         .data_dir(DATA)
         .log_segment_bytes(16 << 10)
         .transport(LocalNetwork::default().transport(1))
-        .peers([(1, "local:1")]);
+        .peers([(1, "local:1")])
+        .found_if_empty();
     builder.start_host().await.expect("the host starts")
 }
 

@@ -46,6 +46,7 @@ pub(super) fn host_builder(node: u64, disks: &Disks, network: &LocalNetwork) -> 
         .log_segment_bytes(16 << 10)
         .transport(network.transport(node))
         .peers(addresses(disks.keys().copied()))
+        .found_if_empty()
         .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
 }
 

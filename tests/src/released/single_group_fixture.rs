@@ -110,6 +110,7 @@ async fn start_host(node: u64, disk: &SimDisk, network: &LocalNetwork, founders:
         .log_segment_bytes(16 << 10)
         .transport(network.transport(node))
         .peers(founders.iter().map(|peer| (*peer, format!("local:{peer}"))))
+        .found_if_empty()
         .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
         .lease_reads(10)
         .log_tail(8);

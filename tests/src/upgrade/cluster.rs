@@ -66,6 +66,12 @@ pub(super) struct Cluster {
     pub(super) commands_version_max: Option<u64>,
 }
 
+/// Returns whether a program has the option `--init`. One without it founds by `--peer` alone.
+fn knows_init(program: &Path) -> bool {
+    let help = std::process::Command::new(program).args(["node", "--help"]).output();
+    help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("--init"))
+}
+
 impl Cluster {
     /// Prepares a cluster that keeps its data and its output in `dir`. Starts no node.
     pub(super) fn new(dir: &Path, first: &Build, options: &Options) -> Result<Self, ClusterError> {
@@ -85,6 +91,7 @@ impl Cluster {
         let path = &build.program;
         let is_current_server = build.name == Build::WORKSPACE && self.program != options::Program::Groups;
         process.program = if is_current_server { Program::server(path) } else { Program::plain(path) };
+        process.may_found = process.may_found && knows_init(path);
         self.builds[at] = build.name.clone();
         // Builds without this option ignore the variable.
         let variable = match self.program {

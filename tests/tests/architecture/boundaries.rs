@@ -222,6 +222,7 @@ fn library_names_no_option_of_the_server() {
         "--data-dir",
         "--listen",
         "--peer",
+        "--init",
         "--http",
         "--tls-",
         "--commands-version",

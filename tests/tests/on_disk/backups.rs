@@ -85,7 +85,12 @@ fn in_2030(seconds: u64) -> SystemTime {
 
 async fn start_restored_host<S: StateMachine>(disk: &Arc<dyn Disk>, machine: S) -> Result<RaftHandle<S>, StartError> {
     let host = RaftHost::builder().node(1).cluster("local").disk(Arc::clone(disk)).data_dir("/data");
-    let raft = host.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).start(machine).await?;
+    let raft = host
+        .transport(LocalNetwork::default().transport(1))
+        .peers([(1, "local:1")])
+        .found_if_empty()
+        .start(machine)
+        .await?;
     Ok(raft.with_timeout(WAIT_MAX))
 }
 

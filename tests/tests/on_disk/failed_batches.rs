@@ -110,7 +110,8 @@ impl Snapshot for Letters {
 
 async fn start(data: &Path, stored: &Arc<Mutex<Content>>, defers: bool) -> RaftHandle<Letters> {
     let open = stored.lock().expect("not poisoned").clone();
-    let host = RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]);
+    let host =
+        RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]).found_if_empty();
     let machine = Letters { stored: Arc::clone(stored), open, defers, deferred: None };
     host.transport(LocalNetwork::default().transport(1)).start(machine).await.expect("it starts")
 }

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::{GroupError, GroupOptions, MachineError, StartError};
 use raft_tests::register::{DiskRegister, Get};
@@ -129,10 +130,16 @@ async fn machine_of_another_group_is_refused_by_name() {
     let host = single_host(Arc::clone(&process)).start_host().await.expect("starts");
     let mut client = SessionClient::default();
     let open = || DiskRegister::open(Arc::clone(&process));
-    let raft = host.create_group(7, open(), GroupOptions::default()).await.expect("it is new");
+    let raft = host
+        .create_group(7, open(), founded_by_majority(GroupOptions::default(), [(1, "local:1")]))
+        .await
+        .expect("it is new");
     client.write(&raft).await.expect("it works");
     raft.shutdown().await;
-    let error = host.create_group(8, open(), GroupOptions::default()).await.expect_err("it is the machine of group 7");
+    let error = host
+        .create_group(8, open(), founded_by_majority(GroupOptions::default(), [(1, "local:1")]))
+        .await
+        .expect_err("it is the machine of group 7");
     let GroupError::Start(StartError::Machine(MachineError::OtherGroup { .. })) = &error else { panic!("{error}") };
     let raft = host.open_group(7, open(), GroupOptions::default()).await.expect("it is its own");
     client.check_applied_once(&raft).await;

@@ -21,6 +21,7 @@ pub(crate) fn single_host(process: Arc<dyn Disk>) -> HostBuilder {
         .log_segment_bytes(64 << 10)
         .transport(LocalNetwork::default().transport(1))
         .peers([(1, "local:1")])
+        .found_if_empty()
 }
 
 /// Configures a host that is a cluster of its own and often takes a snapshot.

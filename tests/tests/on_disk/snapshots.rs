@@ -34,7 +34,11 @@ async fn start_member(network: &LocalNetwork, node: u64, disk: &SimDisk) -> Resu
     let process = disk.process();
     let peers = (1..=3).map(|id| (id, format!("local:{id}")));
     let settings = Settings { log_tail_bytes_max: 0, ..Settings::default() };
-    let builder = snapshotting_host(Arc::clone(&process)).node(node).peers(peers).transport(network.transport(node));
+    let builder = snapshotting_host(Arc::clone(&process))
+        .node(node)
+        .peers(peers)
+        .found_if_empty()
+        .transport(network.transport(node));
     let raft = builder.settings(settings).start(DiskRegister::open(process)).await?;
     Ok(raft.with_timeout(Duration::from_secs(60)))
 }

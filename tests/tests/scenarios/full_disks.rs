@@ -194,7 +194,7 @@ async fn backup_needs_no_space_on_the_disk() {
     let disk = SimDisk::new(0);
     disk.set_quota(Some(100 * SEGMENT));
     let builder = RaftHost::builder().node(1).disk(disk.process()).data_dir("/data").log_segment_bytes(SEGMENT);
-    let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]);
+    let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).found_if_empty();
     let raft = builder.start(TextMachine::default()).await.expect("it starts");
     raft.write(Edit::Set("x".repeat(500_000))).await.expect("there is space");
     disk.set_quota(Some(0));

@@ -104,7 +104,8 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
             .log_segment_bytes(1 << 20)
             .transport(self.network.transport(id))
             .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
-            .peers((1..=self.founders).map(|peer| (peer, format!("local:{peer}"))));
+            .peers((1..=self.founders).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty();
         let builder = if id.get() > self.founders { builder.join() } else { builder };
         self.hosts.insert(id, EntityHost::start(builder, self.options.clone()).await?);
         Ok(())

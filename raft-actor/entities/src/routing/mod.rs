@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use raft_actor::collections::HistoryId;
 use raft_actor::consensus::Time;
 use raft_actor::envelope::{ForwardError, ForwardKind};
 use raft_actor::internal::engine::{Attempts, ClientSession, DEFAULT_LIFETIME, LeaderSearch, Next, Repetition, Route};
@@ -215,6 +216,13 @@ impl Router {
     pub(crate) async fn summary(&self, shard: u32, timeout: Duration) -> Result<(NodeId, ShardSummary), EntityError> {
         let (leader, answer) = self.request(shard, ForwardKind::Read, encode(ShardQuery::Summary), timeout).await?;
         if let ShardAnswer::Summary(summary) = decode(&answer)? { Ok((leader, summary)) } else { Err(UNEXPECTED) }
+    }
+
+    /// Returns the history of a shard, as its leader knows it.
+    pub(crate) async fn history(&self, shard: u32, timeout: Duration) -> Result<HistoryId, EntityError> {
+        let query = raft_actor::internal::remote::encode_observation(&encode(ShardQuery::Summary), None);
+        let (_, answer) = self.request(shard, ForwardKind::Read, query, timeout).await?;
+        Ok(decode::<raft_actor::remote::ObservedAnswer>(&answer)?.history())
     }
 
     /// Reads the state of one member. That sends no message within its group, so a quiescent group stays so.

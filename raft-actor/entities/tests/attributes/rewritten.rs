@@ -130,7 +130,7 @@ async fn upgrade<Old: RaftClient<old::Desk>, New: RaftClient<Desk>>(
     let data = tempfile::tempdir()?;
     let host = |id: u64| {
         let host = RaftHost::builder().node(id).data_dir(data.path().join(id.to_string())).log_segment_bytes(1 << 20);
-        host.transport(network.transport(id)).peers([1, 2].map(|peer| (peer, format!("local:{peer}"))))
+        host.transport(network.transport(id)).peers([1, 2].map(|peer| (peer, format!("local:{peer}")))).found_if_empty()
     };
     let (first, _running) = start_old(host(1)).await?;
     let (second, old) = start_old(host(2)).await?;

@@ -166,7 +166,10 @@ impl Site {
         }
         let id = u64::from(id);
         let host = RaftHost::builder().node(id).data_dir(self.data.path().join(id.to_string()));
-        let host = host.transport(self.network.transport(id)).peers((1..=3).map(|id| (id, format!("local:{id}"))));
+        let host = host
+            .transport(self.network.transport(id))
+            .peers((1..=3).map(|id| (id, format!("local:{id}"))))
+            .found_if_empty();
         let host = if self.has_one_build { host.one_build_at_a_time() } else { host };
         let raft = host.executable(build).start(S::default()).await?.with_timeout(PATIENCE);
         *node = Some(raft.admin());

@@ -133,7 +133,8 @@ impl Hosts {
                 .log_segment_bytes(1 << 20)
                 .transport(PathTransport(network.transport(id), Arc::clone(path)))
                 .settings(Settings { election_timeout_ms_min: 600, heartbeat_ms: 100, ..Settings::default() })
-                .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))));
+                .peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}"))))
+                .found_if_empty();
             all.push(EntityHost::start(builder, options.clone()).await?);
         }
         try_join_all(all.iter().map(async |host| host.admin().with_timeout(PATIENCE).wait_until_balanced().await))

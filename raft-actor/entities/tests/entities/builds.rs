@@ -26,7 +26,9 @@ impl Site {
         let host =
             RaftHost::builder().node(id).data_dir(self.data.path().join(id.to_string())).log_segment_bytes(1 << 20);
         let host = host.settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() });
-        host.transport(self.network.transport(id)).peers((1..=self.hosts).map(|peer| (peer, format!("local:{peer}"))))
+        host.transport(self.network.transport(id))
+            .peers((1..=self.hosts).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
     }
 
     /// Removes the files beside the snapshots of a stopped host that have this text in their names.

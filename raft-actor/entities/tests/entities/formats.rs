@@ -20,7 +20,8 @@ fn fixture(format: &str) -> PathBuf {
 }
 
 async fn open(data: &Path) -> Outcome<EntityHost<Office>> {
-    let host = RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]);
+    let host =
+        RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]).found_if_empty();
     Ok(EntityHost::start(host.transport(LocalNetwork::default().transport(1)), EntityOptions::new(2)).await?)
 }
 
@@ -75,6 +76,17 @@ async fn released_directories_and_backups_open() -> Outcome {
             check(reopened.entities().with_timeout(PATIENCE), reopened.admin()),
             check(office(&restored, 1), restored.admin(1))
         )?;
+    }
+    Ok(())
+}
+
+#[test]
+fn released_backups_name_their_history_or_none() -> Outcome {
+    for (name, expected) in [("with-history.backup", Some(0xd8ea_fb18_3953_4e15)), ("2/backup", None)] {
+        let mut check = BackupCheck::default();
+        check.push(&fs::read(fixture(name))?)?;
+        assert_eq!(check.hash_of_histories(), expected, "{name}");
+        check.finish()?;
     }
     Ok(())
 }

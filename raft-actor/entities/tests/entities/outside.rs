@@ -277,7 +277,8 @@ async fn restore_brings_all_pages_of_jobs_and_keys_to_a_consumer_that_has_waited
 }
 
 async fn open(data: &Path) -> Outcome<EntityHost<Shop>> {
-    let host = RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]);
+    let host =
+        RaftHost::builder().node(1).data_dir(data).log_segment_bytes(64 << 10).peers([(1, "local:1")]).found_if_empty();
     Ok(EntityHost::start(host.transport(LocalNetwork::default().transport(1)), EntityOptions::new(1)).await?)
 }
 

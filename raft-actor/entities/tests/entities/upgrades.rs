@@ -49,7 +49,9 @@ async fn new_type_gets_messages_once_all_hosts_know_it() -> Outcome {
     let builder = |id: u64| {
         let host = RaftHost::builder().node(id).data_dir(data.path().join(id.to_string())).log_segment_bytes(1 << 20);
         let host = host.settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() });
-        host.transport(network.transport(id)).peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
+        host.transport(network.transport(id))
+            .peers((1..=3).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
     };
     let mut old = Vec::new();
     let mut new = Vec::new();

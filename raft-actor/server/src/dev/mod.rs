@@ -208,6 +208,7 @@ fn host_builder(application: &Application, id: u64, options: &Dev) -> HostBuilde
         .cluster(DEV_CLUSTER)
         .data_dir(options.data_dir.join(id.to_string()))
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
+        .found_if_empty()
         .snapshot_every(options.snapshot_every)
         .compare_each_command(COMPARISON_TIME_MAX);
     application.configure(options.host.apply_to(host, application.host_context(options.nodes)))

@@ -10,6 +10,7 @@ use std::sync::PoisonError;
 use std::time::SystemTime;
 
 use futures_util::stream;
+use raft_actor::internal::found_alone_unless_founded;
 use raft_actor::{Bytes, HostBuilder};
 use raft_actor_entities::{AdminError, EntityAdmin, EntityHost, EntityOptions, EntityTypes};
 
@@ -22,7 +23,7 @@ const PIECE_BYTES: u64 = 256 << 10;
 
 pub(super) fn start(builder: HostBuilder, place: NodePlace, launch: &Launch) -> StartFuture {
     let Some(path) = pending_restore(&place) else { return launch(builder, place) };
-    let launched = launch(builder.found(), place.clone());
+    let launched = launch(found_alone_unless_founded(builder), place.clone());
     Box::pin(async move {
         let node = launched.await?;
         if let Err(error) = restore(&admin_of(&node), &path, &place.data_dir).await {

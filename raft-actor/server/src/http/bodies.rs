@@ -8,6 +8,16 @@ use raft_actor::handle::JoiningNode;
 use raft_actor_entities::MessageFilter;
 use serde::{Deserialize, Serialize};
 
+/// The body of `POST /raft/init`, which may also be empty.
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "operator-client", derive(Serialize))]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct InitRequest {
+    /// The addresses of `--join` and `--peer` that need not answer. Their nodes are not added.
+    pub without: Vec<String>,
+}
+
 /// The answer of `POST /raft/init`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(Deserialize))]

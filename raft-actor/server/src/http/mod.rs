@@ -100,6 +100,7 @@ pub(crate) mod current_node;
 mod events;
 pub(crate) mod host_names;
 mod init;
+mod init_addresses;
 mod log_level;
 mod metrics;
 mod metrics_history;

@@ -27,7 +27,7 @@ pub(super) fn add_to(answer: ServiceResponse) -> ServiceResponse {
             }
             None if is_leaderless && waits_to_be_added(&node) => format!(
                 "this node belongs to no cluster yet. Add it through a member: raftctl --node URL add {}=HOST:PORT. Only if the \
-                 cluster is new, found it: raftctl init",
+                 cluster is new, found it: raftctl init, or --init for each node of --peer",
                 node.status().node_id
             ),
             _ if is_leaderless && !node.waiting_for().is_empty() => return None,

@@ -79,9 +79,9 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
         add_route(config, path, methods, Rc::new(answer))
     };
     service.own_routes().into_iter().for_each(|(path, methods, answer)| add(path, methods, answer));
-    add("/raft/init", Methods::Post, |http, _| init::init(http, false).boxed_local());
+    add("/raft/init", Methods::Post, |http, body| init::init(http, body, false).boxed_local());
     // This is a route of its own, because a node that ignored a parameter would found an open cluster.
-    add("/raft/init/for-restore", Methods::Post, |http, _| init::init(http, true).boxed_local());
+    add("/raft/init/for-restore", Methods::Post, |http, body| init::init(http, body, true).boxed_local());
     add("/raft/metrics/history", Methods::SharedGet, |http, _| metrics_history::history(http).map(Ok).boxed_local());
     add("/raft/chaos", Methods::SharedGetAndPost, |http, body| match *http.method() {
         Method::POST => chaos::post_action(http, body).boxed_local(),

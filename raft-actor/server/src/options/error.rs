@@ -14,6 +14,12 @@ pub enum OptionsError {
          1=HOST:PORT,2=HOST:PORT. Then raftctl init founds a new cluster, and raftctl add adds this node to one that runs"
     )]
     NoPeers,
+    /// `--init` needs the first members in `--peer`, and no `--join`.
+    #[error(
+        "--init founds a cluster of the nodes in --peer, so it needs that option with all of them, and no --join. To found a cluster of \
+         nodes with --join, start them without --init, and run raftctl init"
+    )]
+    InitWithoutFounders,
     /// The node is not in its own list of members.
     #[error(
         "node {id} is not among the first members (--peer). If their cluster runs already, start this node with --join \

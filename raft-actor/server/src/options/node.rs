@@ -1,6 +1,6 @@
 //! The options of the command `node`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -39,10 +39,14 @@ pub(crate) struct Node {
     /// Address on which this node listens for HTTP
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_listen_address)]
     pub(crate) http: SocketAddr,
-    /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. Without --join,
-    /// these nodes found a cluster whenever their directories are empty, and need the same list
+    /// Where nodes are reached, this one included, as 1=HOST:PORT,2=HOST:PORT or with one --peer for each. With an empty
+    /// --data-dir, the node waits for raftctl add or raftctl init, unless it has --init
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_delimiter = ',', num_args = 1..)]
     pub(crate) peers: Vec<Peer>,
+    /// Found a new cluster of the nodes in --peer. Give it to each of them, with the same list, at the first start only: a node refuses
+    /// it once its cluster is founded
+    #[arg(id = "raft-init", long = "init")]
+    pub(crate) init: bool,
     /// How a node joins a cluster that runs.
     #[command(flatten)]
     pub(crate) joining: JoinOptions,
@@ -101,6 +105,14 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Returns each address of `--join` and `--peer` once, except the one that `--peer` gives for this node, which may work only for others.
+    pub(crate) fn addresses_of_others(&self) -> Vec<String> {
+        let all = self.joining.join.iter().flatten().chain(self.peers.iter().map(|peer| &peer.address));
+        let own = self.peers.iter().find(|peer| peer.id == self.id);
+        let mut seen = BTreeSet::from_iter(own.map(|own| own.address.parse::<NodeAddress>().ok()));
+        all.filter(|address| seen.insert(address.parse().ok())).cloned().collect()
+    }
+
     /// Checks the combinations of options that their types cannot express.
     ///
     /// # Errors
@@ -128,6 +140,10 @@ impl Node {
             if let Some(first) = by_address.insert(place, *id) {
                 return Err(OptionsError::AddressTwice { first, second: *id, address: address.clone() });
             }
+        }
+        // Nodes with `--join` may list only themselves in `--peer`, so each would found a cluster of its own.
+        if self.init && (self.joining.join.is_some() || self.peers.is_empty()) {
+            return Err(OptionsError::InitWithoutFounders);
         }
         match (self.joining.join.is_some(), self.peers.is_empty(), by_id.contains_key(&self.id)) {
             (true, _, _) | (false, false, true) => Ok(()),

@@ -86,6 +86,8 @@ fn invalid_node_command_line_is_explained() {
     for (line, says) in [
         (format!("--id 1 {REST}"), "--peer 1=HOST:PORT"),
         (format!("--id 3 {REST} {peers}"), "node 3 is not among"),
+        (format!("--id 1 {REST} --init"), "--init founds a cluster of the nodes in --peer"),
+        (format!("--id 1 {REST} {peers} --init --join"), "and no --join"),
         (format!("--id 0 {REST} {peers}"), "0 is not in 1.."),
         (format!("--id 1 {REST} --peer 1"), "expected ID=HOST:PORT"),
         (format!("--id 1 {REST} --peer x=127.0.0.1:1"), "is not a node number"),

@@ -120,6 +120,7 @@ impl World {
             .node(server.node)
             .transport(endpoint.transport(&server.address))
             .peers(self.addresses(self.nodes()))
+            .found_if_empty()
             .disk(server.disk.process())
             .data_dir("/data")
             .log_segment_bytes(64 << 10)

@@ -73,7 +73,7 @@ async fn member_with_rows_that_no_log_has_stops_and_keeps_them() {
 async fn schema_that_fits_into_no_entry_is_refused_at_the_start() {
     let directory = tempfile::tempdir().expect("a directory");
     let db = Sqlite::open(directory.path(), &format!("CREATE TABLE t (v) -- {}", "x".repeat(5_000))).expect("opens");
-    let host = raft_actor::RaftHost::builder().node(1).in_memory().peers([(1, "-")]);
+    let host = raft_actor::RaftHost::builder().node(1).in_memory().peers([(1, "-")]).found_if_empty();
     let host = host.queue_limits(QueueLimits { command_bytes_max: 4_096, ..QueueLimits::default() });
     let started = host.transport(raft_actor::transport::LocalNetwork::default().transport(1)).start(db).await;
     assert_refused(started, "raise command_bytes_max");

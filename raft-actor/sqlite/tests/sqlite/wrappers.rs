@@ -60,7 +60,7 @@ impl Snapshot for Counter {
 async fn read_in_apply_sees_all_earlier_commands() {
     let place = tempfile::tempdir().expect("a directory");
     let db = Sqlite::open(place.path().join("state"), "CREATE TABLE counter AS SELECT 0 AS n").expect("opens");
-    let host = RaftHost::builder().node(1).data_dir(place.path().join("node")).peers([(1, "local:1")]);
+    let host = RaftHost::builder().node(1).data_dir(place.path().join("node")).peers([(1, "local:1")]).found_if_empty();
     let host = host.transport(LocalNetwork::default().transport(1)).log_segment_bytes(1 << 20);
     let raft = host.start(Counter(db)).await.expect("starts").with_timeout(PATIENCE);
     let mut results = join_all((0..=100).map(|number| raft.write(number == 50))).await;

@@ -12,6 +12,7 @@ use raft_actor_core::{DirectoryId, GroupId, LogIndex, NodeId};
 
 use super::founding::{self, ClaimedLogHistory, UNKNOWN};
 use super::{AdmissionGate, AdmissionState, GateActions, PEERS_MAX};
+use crate::host::bootstrap::can_elect_without;
 use crate::node::VotingPermission;
 use crate::transport::{Founding, Hello, MembershipClaims};
 
@@ -82,7 +83,7 @@ impl AdmissionState {
 
     /// Returns whether this directory is one of those on which the cluster was founded. It then has replaced no other.
     fn is_first_directory(&self) -> bool {
-        matches!(&self.origin.founding, Founding::Directories(first) if first.contains(&self.identity.directory))
+        self.origin.founding_includes(self.identity.directory)
     }
 
     /// Returns whether this directory has joined a group, and may have replaced the directory of a first member.
@@ -231,14 +232,23 @@ impl AdmissionGate {
         state.actions_after_founding()
     }
 
-    /// Returns the founders that have not met this host in both directions.
+    /// Returns the founders that have not met this host in both directions. If too many were started without the order to found, these
+    /// are missing, too. So the status names them, and all founders can still be started with that order.
     fn missing_founders(&self, state: &AdmissionState) -> Vec<u64> {
         let has_met = |founder: &NodeId| {
             let admitted = state.admitted.get(founder).map(|peer| peer.history.directory);
             admitted.is_some() && admitted == state.entry.confirmed_by.get(founder).copied()
         };
         let others = self.founders.iter().filter(|founder| **founder != self.hello.node && !state.identity.confirmed);
-        others.filter(|founder| !has_met(founder)).map(|founder| founder.get()).collect()
+        let only_waits = |founder: &NodeId| {
+            let is_blank =
+                |theirs: &ClaimedLogHistory| theirs.incarnation == UNKNOWN && *theirs.founding() == Founding::Pending;
+            state.is_pending() && state.admitted.get(founder).is_some_and(|peer| is_blank(&peer.history))
+        };
+        let waiting = Vec::from_iter(others.clone().copied().filter(only_waits));
+        let needs_waiting = !can_elect_without(&waiting, self.founders.len());
+        let is_missing = |founder: &NodeId| !has_met(founder) || (needs_waiting && waiting.contains(founder));
+        others.filter(|founder| is_missing(founder)).map(|founder| founder.get()).collect()
     }
 
     /// Returns the founders that this host still waits for.

@@ -7,7 +7,12 @@ use crate::host::RaftHost;
 use crate::host::reconcile_group::recover;
 
 fn builder(path: &Path) -> HostBuilder {
-    RaftHost::builder().node(1).data_dir(path).log_segment_bytes(64 << 10).peers((1..=3).map(|id| (id, "somewhere")))
+    RaftHost::builder()
+        .node(1)
+        .data_dir(path)
+        .log_segment_bytes(64 << 10)
+        .peers((1..=3).map(|id| (id, "somewhere")))
+        .found_if_empty()
 }
 
 /// An opened host and its only group.
@@ -33,8 +38,7 @@ pub(in crate::host) fn open_in(path: &Path) -> Result<OpenedHost, StartError> {
 
 /// Creates a directory that has an identity and no log.
 fn create_identity_without_log(path: &Path) -> Identity {
-    let founders = (1..=3).map(NodeId::from).collect();
-    let (identity, _) = new_identity(&mut builder(path), NodeId::from(1), &founders);
+    let (identity, _) = new_identity(&mut builder(path), NodeId::from(1));
     DataDirectory::open(path).and_then(|mut directory| directory.store(&identity)).expect("stores");
     identity
 }

@@ -80,6 +80,7 @@ fn builder(network: &LocalNetwork, place: &Path, placement: &Placement) -> HostB
         .log_segment_bytes(64 << 10)
         .transport(network.transport(1))
         .peers([(1, "local:1")])
+        .found_if_empty()
         .placement(placement.clone())
 }
 
@@ -131,7 +132,7 @@ async fn shutdown_during_group_open_waits_for_machine() {
     let thread = NodeThread::spawn("shared").expect("a thread");
     let host = builder(&network, place.path(), &Placement::on_thread(&thread)).start_host().await.expect("starts");
     let (slow, mut is_reading, go_on) = blocking_machine();
-    let create = host.create_group(7, slow, GroupOptions::default());
+    let create = host.create_group(7, slow, GroupOptions::default().founders([(1, "local:1")]));
     let mut create = pin!(create);
     let Either::Right(_) = select(create.as_mut(), pin!(is_reading.recv())).await else {
         panic!("it starts although its state machine is not loaded");

@@ -60,7 +60,7 @@ async fn health(raft: &RaftHandle<Sum>, timeout_ms: u64) -> [(u16, Value); 2] {
 
 #[actix_rt::test]
 async fn node_is_live_and_ready_until_shutdown() {
-    let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
+    let raft = builder().in_memory().peers([(1, "local:1")]).found().start(Sum::default()).await.expect("it starts");
     let [live, ready] = health(&raft, 60_000).await;
     assert_eq!((live.0, ready.0), (200, 200), "{ready:?}");
     raft.shutdown().await;
@@ -103,7 +103,7 @@ async fn node_behind_commit_index_is_not_ready() {
     let go_on = Arc::new(Barrier::new(2));
     let machine = Sum { sum: 0, go_on: Some(Arc::clone(&go_on)) };
     let has_begun = Arc::clone(&go_on);
-    let raft = builder().in_memory().peers([(1, "local:1")]).start(machine).await.expect("it starts");
+    let raft = builder().in_memory().peers([(1, "local:1")]).found().start(machine).await.expect("it starts");
     raft.write(1).await.expect("it leads");
     let slow = actix_rt::spawn(raft.write(0));
     // The status cannot tell this: it may still show the moment before the first write was applied.
@@ -166,7 +166,7 @@ impl Disk for HangingDisk {
 async fn node_on_a_disk_that_hangs_is_live_but_not_ready() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let builder = builder().data_dir(directory.path()).disk(Arc::new(HangingDisk(RealDisk)));
-    let raft = builder.peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
+    let raft = builder.peers([(1, "local:1")]).found_if_empty().start(Sum::default()).await.expect("it starts");
     raft.write(1).await.expect("the log still works");
     let [live, ready] = health(&raft, 50).await;
     assert_eq!((live.0, ready.0), (200, 503));
@@ -175,7 +175,7 @@ async fn node_on_a_disk_that_hangs_is_live_but_not_ready() {
 
 #[actix_rt::test]
 async fn node_with_damaged_log_or_full_disk_is_not_ready() {
-    let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
+    let raft = builder().in_memory().peers([(1, "local:1")]).found().start(Sum::default()).await.expect("it starts");
     let healthy = || Status::clone(&raft.status());
     let error = |status: &Status| degraded_reason(status).map(|(error, _)| error.name());
     assert_eq!(error(&healthy()), None);

@@ -153,7 +153,7 @@ fn state_on_disk_keeps_its_date_across_a_restart() {
         let mut dates = Vec::new();
         for ahead in [Duration::ZERO, YEAR, Duration::ZERO] {
             site.calendars[0].set_ahead(ahead);
-            let member = site.host(1).peers(local_peers([1])).start(database.clone()).await.unwrap();
+            let member = site.host(1).peers(local_peers([1])).found_if_empty().start(database.clone()).await.unwrap();
             dates.push(member.with_timeout(LONG_TIMEOUT).write(()).await.unwrap().date);
             member.shutdown().await;
         }

@@ -83,7 +83,8 @@ async fn only_snapshots_of_a_switch_or_a_stop_have_the_normal_priority() {
     let data = tempfile::tempdir().expect("a directory");
     let network = LocalNetwork::default();
     let start = async |id, executable, machine: Probed| {
-        let host = host_on_disk(&network, data.path(), id).peers(local_peers(1..=3)).executable(executable);
+        let host =
+            host_on_disk(&network, data.path(), id).peers(local_peers(1..=3)).found_if_empty().executable(executable);
         let host = host.one_build_at_a_time().snapshot_every(0).switch_pause_max(LONG_TIMEOUT);
         host.stop_timeout(LONG_TIMEOUT).start(machine).await.expect("it starts").with_timeout(LONG_TIMEOUT)
     };

@@ -1,7 +1,6 @@
 //! Who can read data and backups, what a backup never replaces, and backups without a leader.
 
 use raft_test_clusters::{Process, eventually};
-use serde_json::Value;
 
 use super::Site;
 use crate::kv;
@@ -42,10 +41,9 @@ fn scheduled_backup_keeps_the_newest() {
     site.succeed(
         "for _ in 1 2; do $CTL --node $NODE backup new/place --keep 1; done; test $(ls new/place | wc -l) = 1",
     );
-    let saved: Value =
-        serde_json::from_str(&site.succeed("$CTL --node $NODE backup kept --keep 2 --json")).expect("JSON");
-    let file = saved["file"].as_str().expect("a name");
-    assert_eq!(site.succeed("ls -d kept/*"), format!("kept/test-20200102T000000Z.backup\n{file}\n"));
+    let said = site.succeed("$CTL --node $NODE backup kept --keep 2");
+    assert_eq!(said.matches("\nkept kept/test-2020").count(), 2, "these files name no history: {said}");
+    assert_eq!(site.succeed("ls kept | wc -l").trim(), "3");
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn peers(ids: impl IntoIterator<Item = u64>) -> Vec<(u64, String)> {
 
 fn host(network: &LocalNetwork, dir: &Path, id: u64, hosts: u64) -> HostBuilder {
     let host = RaftHost::builder().node(id).data_dir(dir.join(id.to_string())).transport(network.transport(id));
-    host.peers(peers(1..=hosts)).log_segment_bytes(1 << 20)
+    host.peers(peers(1..=hosts)).found_if_empty().log_segment_bytes(1 << 20)
 }
 
 /// Hosts 1 and 3 share no group.

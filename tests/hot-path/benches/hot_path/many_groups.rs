@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_actor::consensus::{Settings, Time};
 use raft_actor::internal::clock::{Clock, SimulatedWork, TimeSource};
+use raft_actor::internal::founded_by_majority;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{ApplyContext, GroupOptions, Placement, RaftHandle, RaftHost, Role, StateMachine};
 use serde::{Deserialize, Serialize};
@@ -80,11 +81,16 @@ async fn start_groups() -> Vec<RaftHandle<ByteCounter>> {
     let clock = Clock::of(Arc::new(PausedClock(Instant::now())));
     for id in 1..=3_u64 {
         let builder = RaftHost::builder().node(id).cluster("bench").transport(network.transport(id)).in_memory();
-        let builder = builder.peers([1, 2, 3_u64].map(|peer| (peer, format!("local:{peer}")))).seed(id);
+        let builder =
+            builder.peers([1, 2, 3_u64].map(|peer| (peer, format!("local:{peer}")))).found_if_empty().seed(id);
         let builder = builder.settings(settings.clone()).clock(clock.clone()).placement(Placement::current_thread());
         let host = builder.start_host().await.expect("the host starts");
         for group in 1..=GROUPS {
-            let created = host.create_group(group, ByteCounter::default(), GroupOptions::default());
+            let created = host.create_group(
+                group,
+                ByteCounter::default(),
+                founded_by_majority(GroupOptions::default(), [1, 2, 3_u64].map(|peer| (peer, format!("local:{peer}")))),
+            );
             members.push(created.await.expect("the group starts"));
         }
     }

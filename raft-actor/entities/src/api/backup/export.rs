@@ -51,6 +51,8 @@ pub(super) struct Export {
     id: u64,
     cut: u64,
     pub(super) sources: Vec<Source>,
+    /// See `BackupCheck::hash_of_histories`.
+    pub(super) history: Option<u64>,
     /// Only the copies of a salvage need a correction.
     numbers: Option<MessageNumbers>,
     /// The next shard and page. `None` after the last record.
@@ -65,7 +67,7 @@ impl Export {
         let id = xxh3_64(admin.router.new_session_name().as_bytes());
         let next = Some((0, PageStart::Head));
         let writer = RecordWriter::default();
-        Self { admin, id, cut, sources, numbers: None, next, renew_at: Time::ZERO, entities: 0, writer }
+        Self { admin, id, cut, sources, history: None, numbers: None, next, renew_at: Time::ZERO, entities: 0, writer }
     }
 
     pub(super) fn into_stream(
@@ -76,7 +78,8 @@ impl Export {
         let shards = self.sources.len() as u32;
         let (numbers, salvage) = salvage.unzip();
         self.numbers = numbers;
-        let begin = self.writer.encode(Record::Begin { cluster, shards, id: self.id, salvage })?;
+        let begin =
+            self.writer.encode(Record::Begin { cluster, shards, id: self.id, salvage, history: self.history })?;
         Ok(stream::once(ready(Ok(begin))).chain(stream::try_unfold(self, Self::next_record)).boxed())
     }
 

@@ -27,6 +27,9 @@ pub(super) enum Record {
         id: u64,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         salvage: Option<SalvageReport>,
+        /// See `BackupCheck::hash_of_histories`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        history: Option<u64>,
     },
     Page {
         shard: u32,
@@ -80,6 +83,7 @@ pub struct BackupCheck {
     unread: BytesMut,
     checksum: u64,
     summary: BackupSummary,
+    history: Option<u64>,
     /// The number of shards whose pages have begun.
     shards_seen: u32,
     has_ended: bool,
@@ -99,6 +103,13 @@ impl BackupCheck {
         self.append(bytes);
         while self.next_record()?.is_some() {}
         Ok(())
+    }
+
+    /// Returns a hash of the histories of all shards, once the first record is checked. Each founding, restore and recovery has another
+    /// one. A salvaged backup has none, nor has one of an earlier build.
+    #[doc(hidden)]
+    pub fn hash_of_histories(&self) -> Option<u64> {
+        self.history
     }
 
     /// Checks that the backup is complete, and returns what it holds.
@@ -148,7 +159,8 @@ impl BackupCheck {
         let record =
             (xxh3_64_with_seed(body, self.checksum) == checksum).then(|| remote::decode_answer(body).ok()).flatten();
         match record.as_ref().ok_or(self.fault("a checksum does not match"))? {
-            Record::Begin { cluster, shards, salvage, .. } if self.summary.shards == 0 => {
+            Record::Begin { cluster, shards, salvage, history, .. } if self.summary.shards == 0 => {
+                self.history = *history;
                 self.summary.cluster = cluster.clone();
                 self.summary.shards = *shards;
                 self.summary.salvage = salvage.clone();

@@ -14,6 +14,8 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, TryStreamExt};
+use raft_actor::collections::HistoryId;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::admin::EntityAdmin;
 use crate::directory::DirectoryCommand;
@@ -36,7 +38,15 @@ impl EntityAdmin {
         let cut = self.next_cut(&Vec::from_iter(summaries.into_iter().map(|(_, summary)| summary))).await?;
         let mut export = Export::new(self.clone(), cut, vec![Source::Leader; shards as usize]);
         export.keep_copies(0).await?;
+        export.history = self.hash_of_histories(shards).await?;
         export.into_stream(None)
+    }
+
+    /// Returns `None` if the history of a shard has no name yet.
+    async fn hash_of_histories(&self, shards: u32) -> Result<Option<u64>, AdminError> {
+        let histories = try_join_all((0..shards).map(|shard| self.router.history(shard, self.timeout))).await?;
+        let bytes = Vec::from_iter(histories.iter().flat_map(|history| history.get().to_le_bytes()));
+        Ok((!histories.contains(&HistoryId::default())).then(|| xxh3_64(&bytes)))
     }
 
     /// Returns a number for which none of these shards had made a copy when it gave its summary. So each copy for it is newer than that.

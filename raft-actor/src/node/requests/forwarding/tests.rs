@@ -113,6 +113,7 @@ fn with_follower(test: impl AsyncFnOnce(&Follower)) {
             .in_memory()
             .transport(wire.clone())
             .peers((1..=3_u64).map(|peer| (peer, format!("test:{peer}"))))
+            .found_if_empty()
             .settings(settings)
             .placement(Placement::current_thread());
         let raft = host.start(Counter::default()).await.expect("starts");

@@ -134,14 +134,28 @@ impl SnapshotFile {
     /// Returns the state machine's part of the file. Every byte is verified before it is returned. Damage that appeared
     /// after the file was opened causes an error.
     pub(crate) fn body(&self) -> BodyReader {
-        BodyReader { file: self.clone(), state: BodyState::Begin }
+        BodyReader { source: BodySource::Snapshot(self.clone()), state: BodyState::Begin }
     }
 }
 
 /// Reads the state machine's part of a snapshot; see [`SnapshotFile::body`].
 pub(crate) struct BodyReader {
-    file: SnapshotFile,
+    source: BodySource,
     state: BodyState,
+}
+
+enum BodySource {
+    Snapshot(SnapshotFile),
+    AnyFile(Box<dyn DiskFile>, PathBuf),
+}
+
+impl BodySource {
+    fn file_and_path(&self) -> (&dyn DiskFile, &Path) {
+        match self {
+            Self::Snapshot(snapshot) => (snapshot.inner.file.as_ref(), &snapshot.inner.path),
+            Self::AnyFile(file, path) => (file.as_ref(), path),
+        }
+    }
 }
 
 enum BodyState {
@@ -154,9 +168,14 @@ enum BodyState {
 }
 
 impl BodyReader {
+    /// Reads a file without verifying all of it first. Each block is still checked before it is returned.
+    pub(crate) fn of_any_file(file: Box<dyn DiskFile>, path: &Path) -> Self {
+        Self { source: BodySource::AnyFile(file, path.to_owned()), state: BodyState::Begin }
+    }
+
     /// Reads the next block of the state machine's part.
     fn advance(&mut self) -> Result<(), FormatError> {
-        let file = self.file.inner.file.as_ref();
+        let (file, _) = self.source.file_and_path();
         let mut parser = match std::mem::replace(&mut self.state, BodyState::Failed) {
             BodyState::Begin => Box::new(SnapshotParser::begin(file)?),
             BodyState::Block(parser, _) => parser,
@@ -190,7 +209,8 @@ impl Read for BodyReader {
                 Ok(()) => {}
                 Err(FormatError::Io(error)) => return Err(error),
                 Err(flaw) => {
-                    let error = from_format_error(flaw, &self.file.inner.path);
+                    let (_, path) = self.source.file_and_path();
+                    let error = from_format_error(flaw, path);
                     return Err(io::Error::new(io::ErrorKind::InvalidData, error));
                 }
             }

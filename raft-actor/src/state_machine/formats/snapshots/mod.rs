@@ -41,7 +41,7 @@ mod unverified;
 mod verifier;
 
 pub use crate::machine_errors::snapshot::SnapshotError;
-pub(crate) use file::SnapshotFile;
+pub(crate) use file::{BodyReader, SnapshotFile};
 pub(crate) use format::{
     END_BLOCK_BYTES, VERSION as SNAPSHOT_FORMAT, VERSION_WITH_KEYS as SNAPSHOT_FORMAT_WITH_KEYS, format_version_for,
     size_in_end_block,
