@@ -99,6 +99,7 @@ impl Cluster {
             .node(id)
             .transport(self.network.transport(id))
             .peers((1..=self.voters).map(|peer| (peer, format!("local:{peer}"))))
+            .found_if_empty()
             .data_dir(self.data.path().join(id.to_string()))
             .log_tail(0);
         if self.has_one_build { builder.one_build_at_a_time() } else { builder }

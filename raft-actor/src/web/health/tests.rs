@@ -71,7 +71,7 @@ async fn node_is_live_and_ready_until_shutdown() {
 
 #[actix_rt::test]
 async fn health_checks_and_callers_get_no_text_of_a_panic() {
-    let raft = builder().in_memory().peers([(1, "local:1")]).start(Sum::default()).await.expect("it starts");
+    let raft = builder().in_memory().peers([(1, "local:1")]).found().start(Sum::default()).await.expect("it starts");
     raft.write(4111).await.expect("it leads");
     let error = raft.write(u64::MAX).await.expect_err("it panics").to_string();
     assert!(raft.stopped().await.to_string().contains("the stored sum is 4111"));
