@@ -554,6 +554,15 @@ tests:
       - expr: count(ALERTS{alertname="Clock differs",alertstate="firing"}) or vector(0)
         eval_time: 6m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: a date that stands still, and a leader with a wrong clock that hands over
+    interval: 15s
+    input_series:
+      - {series: 'raft_stopped_dates{cluster="c",node="1"}', values: 1x20}
+      - {series: 'raft_stopped_dates{cluster="d",node="1"}', values: 0x6 1x1 0x12}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="Date stands still",alertstate="firing"}) or vector(0)
+        eval_time: 2m
+        exp_samples: [{labels: '{}', value: 1}]
   - name: a single serving voter beside a canary, with an election
     interval: 15s
     input_series:

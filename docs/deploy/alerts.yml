@@ -126,6 +126,13 @@ groups:
         annotations:
           summary: "The date of the handlers in {{ $labels.cluster }} is {{ $value }} s ahead of the clock of node {{ $labels.node }}."
           what_to_do: docs/reference/METRICS.md#date-ahead
+      - alert: Date stands still
+        expr: raft_stopped_dates > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Timers at dates wait in {{ $labels.cluster }}: no majority's clocks agree with that of node {{ $labels.node }}, which leads."
+          what_to_do: docs/reference/METRICS.md#date-stands-still
       - alert: Clock differs
         expr: raft_clock_offset_seconds > 5
         for: 5m

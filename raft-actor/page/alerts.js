@@ -43,6 +43,7 @@ export const ALERTS = new Map(
     "Mirror stalled": [(m) => m("raft_entity_mirror_stalled_seconds") > 300, "A mirror stands still. The node's log says why."],
     "Keys fill up": [(m) => m("raft_idempotency_key_fill_percent") > 80, "Raise --key-memory-mib, or lower --key-ttl."],
     "Date ahead": [(m) => m("raft_date_ahead_seconds") > 60, "A clock is or was wrong. Check the clocks of all nodes."],
+    "Date stands still": [(m) => m("raft_stopped_dates") > 0, "Too few clocks agree. Correct them, and start all voters."],
     "Clock differs": [(m) => m("raft_clock_offset_seconds") > 5, "This clock or that of the leader is wrong. Correct it."],
     "Another cluster": [(m) => m("raft_nodes_of_other_clusters") > 0, "A node of another cluster connects. Stop it."],
     "Node removed": [(m) => m("raft_removed") === 1, "A removed node serves nothing. Stop it."],

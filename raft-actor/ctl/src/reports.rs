@@ -45,6 +45,8 @@ pub(super) struct Status {
     pub(super) handler_panics: Option<u64>,
     pub(super) failing_timer: Option<String>,
     #[serde(default)]
+    pub(super) date_stands_still: bool,
+    #[serde(default)]
     pub(super) was_removed: bool,
     #[serde(default)]
     pub(super) wrong_cluster: bool,

@@ -54,6 +54,12 @@ pub(super) fn format_status(status: &Status) -> String {
     if let Some(timer) = status.failing_timer.as_deref() {
         row("failing timer", format!("{timer} panics, and later timers wait. Correct it, or run raftctl drop-timer"));
     }
+    if status.date_stands_still {
+        row(
+            "date",
+            "stands still, because no majority's clocks agree with this leader's. Correct the clocks".to_owned(),
+        );
+    }
     for Slowness { node_id: node, part, delay_ms: ms } in &status.slow {
         let part = part.replace('_', " ");
         let of = if part == "link" { "to" } else { "of" };

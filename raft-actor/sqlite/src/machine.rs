@@ -540,6 +540,10 @@ impl OnDisk for Sqlite {
         self.check_schema()
     }
 
+    fn date_at(&self, time: Duration) -> Option<Duration> {
+        self.settings.as_ref()?.date_at(time)
+    }
+
     /// A build that has withdrawn the migration reports nothing.
     fn refused_migration(&self) -> Option<&str> {
         if self.applied_migrations >= self.own.migrations.len() {

@@ -1,6 +1,7 @@
 //! What commands depend on besides the application's rows. It comes from the log, and is stored in the database.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use raft_actor::{Bytes, revision};
 use rusqlite::{Connection, OptionalExtension, Result, ffi};
@@ -169,6 +170,11 @@ impl Settings {
             [stored],
         )
         .map(drop)
+    }
+
+    /// Returns the date at this log time, or `None` before the first preamble.
+    pub(crate) fn date_at(&self, time: Duration) -> Option<Duration> {
+        self.leader.is_some().then(|| Duration::from_millis(self.moment(0, crate::preambles::millis(time)).unix_ms))
     }
 
     /// Returns the date and the seed of the entry with this index and log time.

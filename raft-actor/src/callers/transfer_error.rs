@@ -31,10 +31,11 @@ pub enum TransferError {
         to: NodeId,
     },
     /// The node that is to lead refuses, because it could answer no write: its build cannot decode a committed command, or its
-    /// disk is nearly full. Or it is too slow, for example because it still replays its log. Correct that, or name another node.
+    /// disk is nearly full. Or it is too slow, for example because it still replays its log. Or the group uses dates, and the node's clock
+    /// differs from those of a majority. Correct that, or name another node.
     #[error(
         "node {to} cannot lead: its build does not know a command in the log, its state has diverged, its disk is nearly full, \
-         or it is slow or still replays its log; see its status"
+         its clock is wrong, or it is slow or still replays its log; see its status"
     )]
     #[non_exhaustive]
     CannotApply {

@@ -53,8 +53,8 @@ use crate::state_machine::{ApplyContext, QueryContext};
 /// - A date in the past fires at once. If a timer's handler sets that timer's date again, or an earlier one, it counts as the present, so that
 ///   other timers get their turn.
 /// - A date after the year 9999 never fires.
-/// - A leader whose clock is ahead fires timers early by the true calendar. [RECOVERY](crate::manual::operate::recovery#a-wrong-date) says how
-///   to mend that.
+/// - It waits while no majority of the voters has a clock within 5 s of the leader's. If the clocks of a majority are ahead, it fires early by
+///   the true calendar. [RECOVERY](crate::manual::operate::recovery#a-wrong-date) says how to mend that.
 ///
 /// # Without the attributes
 /// [`replicated_actor!`](crate::replicated_actor) has the section `date_timers`. Another state machine calls the last four methods: in its

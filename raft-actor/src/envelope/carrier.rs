@@ -111,7 +111,7 @@ pub(crate) enum Carried {
         id: u64,
         loss: Option<String>,
     },
-    /// The sender asks its leader what its clock shows.
+    /// The sender asks what the receiver's clock shows. A follower asks its leader, and a leader asks the voters.
     AsksClock {
         id: u64,
     },

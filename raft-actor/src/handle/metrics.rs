@@ -79,6 +79,10 @@ impl Metrics {
         let offset = groups.iter().map(|group| group.node.backlog.clock_offset_s()).max().unwrap_or_default();
         let help = "How far this node's clock is from that of its leader, in a group whose commands get dates.";
         self.gauge("raft_clock_offset_seconds", help, offset);
+        let stopped = groups.iter().filter(|group| group.status().date_stands_still).count();
+        let help =
+            "Groups that this node leads, and whose date stands still because no majority's clocks agree with its own.";
+        self.gauge("raft_stopped_dates", help, stopped as u64);
         let help = "Nodes that refuse this one or are refused by it, because they belong to another cluster.";
         self.gauge("raft_nodes_of_other_clusters", help, node.conflicts().len() as u64);
         let commit = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.commit));

@@ -34,6 +34,7 @@ use super::{Conflict, JoiningNode, RaftAdmin, Status};
 /// | `uncounted` | the members whose present process counts towards no majority, each as `{"node_id","reason"}`. The reason is `other_disk` or `other_founding`. Absent if there are none |
 /// | `refused_migration` | which migration of this build was refused, and why. Absent if there is none |
 /// | `handler_panics`, `failing_timer` | how often a handler has panicked while this node led, and the timer that waits for that reason. Absent if there is none |
+/// | `date_stands_still` | true while this node leads, and no majority's clocks agree with its own; otherwise absent |
 /// | `diverged` | the members whose states differed in the last check. Absent if there are none |
 /// | `builds` | the [builds of the members](super::BuildStatus). Absent unless the group runs one build at a time |
 /// | `group` | the group of this status, on a host with several groups |

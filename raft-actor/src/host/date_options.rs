@@ -10,7 +10,8 @@ use super::{HostBuilder, StartError};
 
 impl HostBuilder {
     /// Lets a leader on this host set the [date of the handlers](crate::date_and_random::DateAndRandom::now) back to its own clock, if
-    /// that date is more than 5 s ahead. That is the way out after a [wrong clock](crate::manual::operate::recovery#a-wrong-date).
+    /// that date is more than 5 s ahead and a majority's clocks agree with its own. That is the way out after a
+    /// [wrong clock](crate::manual::operate::recovery#a-wrong-date).
     ///
     /// `present` is the date at which you have decided this. The option counts only while the host's clock shows that date, or at most a day
     /// more. So pass a fixed value: with `SystemTime::now()`, each clock that is behind would set the date back.

@@ -20,6 +20,7 @@ use super::requests::RequestIds;
 use super::requests::leader_request::LeaderRequest;
 use super::requests::proposals::OwnEntry;
 use super::snapshot_fetch::Offer;
+use super::time::clock_rule::ClockVerdict;
 use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
 use crate::envelope::repair::RepairMessage;
@@ -107,6 +108,10 @@ pub(super) enum Order {
     Advise(Box<Fault>),
     /// Let the other parts see this.
     SetBuildCondition(Box<BuildCondition>),
+    /// Compare this leader's clock with those of the voters.
+    CompareClocks,
+    /// Let the other parts see the result of that.
+    SetClockVerdict(Box<ClockVerdict>),
     /// Fetch this snapshot. `None` ends the wait for an earlier offer.
     FetchOffered(Option<Offer>),
     /// Fetch a snapshot that covers this entry from any member.

@@ -233,5 +233,6 @@ parts! {
     local_reads: requests::local_reads::LocalReads => run(queue, first_leader),
     lost_files: membership::lost_files::LostFileQuestions => run(),
     clock_check: time::clock_check::ClockCheck => run(),
+    clock_poll: time::clock_poll::ClockPoll => run(status),
     shutdown: shutdown::Shutdown,
 }

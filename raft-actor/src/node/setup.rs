@@ -159,3 +159,10 @@ pub(crate) struct MemberSetup {
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }
+
+impl MemberSetup {
+    /// Returns whether the member writes its clock into the log while it leads, for handlers or for a database.
+    pub(super) fn writes_dates(&self) -> bool {
+        self.dates.are_written || self.preamble_note.is_some()
+    }
+}

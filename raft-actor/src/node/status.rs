@@ -44,6 +44,7 @@ pub(super) struct StatusPublisher {
     diverged: Box<[NodeId]>,
     handler_panics: u64,
     failing_timer: Option<Box<str>>,
+    date_stands_still: bool,
     snapshot_failure: Option<Box<str>>,
     uncounted: Box<[UncountedMember]>,
     awaited_founders: Box<[NodeId]>,
@@ -80,6 +81,7 @@ impl StatusPublisher {
             diverged: Box::default(),
             handler_panics: 0,
             failing_timer: None,
+            date_stands_still: false,
             snapshot_failure: None,
             uncounted: Box::default(),
             awaited_founders: Box::default(),
@@ -134,6 +136,12 @@ impl StatusPublisher {
         if (self.handler_panics, self.failing_timer.as_deref()) != (panics, timer) {
             self.handler_panics = panics;
             self.failing_timer = timer.map(Box::from);
+            self.mark_urgent();
+        }
+    }
+
+    pub(super) fn set_date_stands_still(&mut self, stands_still: bool) {
+        if std::mem::replace(&mut self.date_stands_still, stands_still) != stands_still {
             self.mark_urgent();
         }
     }
@@ -271,6 +279,7 @@ impl StatusPublisher {
         status.diverged = self.diverged.to_vec();
         status.handler_panics = self.handler_panics;
         status.failing_timer = self.failing_timer.as_deref().map(String::from);
+        status.date_stands_still = self.date_stands_still;
         status.snapshot_failure = self.snapshot_failure.as_deref().map(String::from);
         status.uncounted = self.uncounted.to_vec();
         status.awaited_founders = self.awaited_founders.to_vec();

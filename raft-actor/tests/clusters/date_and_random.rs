@@ -9,6 +9,7 @@ mod clocks;
 mod stored;
 mod timers;
 mod upgrades;
+mod wrong_leaders;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -191,19 +192,22 @@ fn members_rehearsals_and_replays_get_the_same_values() {
 }
 
 #[test]
-fn date_stands_still_after_a_wrong_clock_until_the_operator_sets_it_back() {
+fn date_stands_still_after_wrong_clocks_of_a_majority_until_the_operator_sets_it_back() {
     let warnings = Warnings::default();
     let _guard = tracing::subscriber::set_default(warnings.clone());
     in_virtual_time(async {
         let site = Site::new();
-        let [wrong, right, _] = &site.calendars;
+        let [wrong, right, also_wrong] = &site.calendars;
         wrong.set_ahead(YEAR);
+        also_wrong.set_ahead(YEAR);
         let members = site.start::<Lottery>(|host| host).await;
         let_lead(&members[0]).await;
         let ahead = members[0].sell(1).await.unwrap();
         wrong.assert_shows(ahead);
 
         wrong.set_ahead(Duration::ZERO);
+        also_wrong.set_ahead(Duration::ZERO);
+        sleep(SETTLING).await;
         let_lead(&members[1]).await;
         let frozen = members[1].sell(1).await.unwrap();
         assert!(frozen.date >= ahead.date);

@@ -38,6 +38,10 @@ impl Lease {
         ctx.delete();
     }
 
+    fn today(&mut self, ctx: &mut ApplyContext<'_>) -> SystemTime {
+        ctx.now()
+    }
+
     fn ended(&self) -> Vec<(SystemTime, SystemTime)> {
         self.ended.clone()
     }
@@ -96,5 +100,35 @@ async fn timers_fire_at_their_dates_in_idle_shards_after_an_outage_and_after_a_r
     host.admin().restore(stream::iter([Ok(Bytes::from(backup))]), SystemTime::now()).await?;
     expect_days(&leases, first_day, &[1, 2, 3, 5]).await?;
     host.shutdown().await;
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn one_wrong_clock_moves_no_date_of_a_shard() -> Outcome {
+    let calendars = [(); 3].map(|()| Calendar::at(DAY * 20_000));
+    let first_day = SystemTime::UNIX_EPOCH + DAY * 20_000;
+    let site = Site::of(3)?;
+    let start = |(id, calendar): (u64, &Calendar)| {
+        let builder = site.host(id).clock(Clock::of(std::sync::Arc::new(calendar.clone())));
+        EntityHost::<Leases>::start(builder, EntityOptions::new(2))
+    };
+    let hosts = try_join_all((1..).zip(&calendars).map(start)).await?;
+    hosts[0].admin().wait_until_balanced().await?;
+    let leases = hosts[0].entities().with_timeout(PATIENCE);
+    for days in [1, 30] {
+        try_join_all((0..40).map(|key| leases.lease(key.to_string()).end_at(first_day + DAY * days))).await?;
+    }
+    // Whichever host leads a shard has the wrong clock in one of these turns.
+    for (wrong, years) in calendars.iter().zip(1..) {
+        wrong.set(DAY * (20_000 + 365 * years));
+        let dates = try_join_all((0..40).map(|key| leases.lease(key.to_string()).today())).await?;
+        assert!(dates.iter().all(|date| (first_day..first_day + DAY).contains(date)), "{dates:?}");
+        wrong.set(DAY * 20_000);
+    }
+    calendars.iter().for_each(|calendar| calendar.set(DAY * 20_001));
+    expect_days(&leases, first_day, &[1]).await?;
+    for host in hosts {
+        host.shutdown().await;
+    }
     Ok(())
 }

@@ -26,3 +26,4 @@ mod rows;
 mod small_disks;
 mod touched_tables;
 mod wrappers;
+mod wrong_clocks;

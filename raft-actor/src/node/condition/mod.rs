@@ -1,4 +1,4 @@
-//! What keeps a member from working as usual. These four conditions are independent of each other, so each has a type of its own.
+//! What keeps a member from working as usual. These conditions are independent of each other, so each has a type of its own.
 //!
 //! | type | says |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | [`StopProgress`] | how far the member's orderly stop has come |
 //! | [`Belonging`] | whether the group has removed the member |
 //! | [`BuildCondition`] | what [one build at a time](crate::builds) asks of the member's other parts |
+//! | [`ClockVerdict`] | whether the member's clock may raise the date while it leads |
 //!
 //! A question about one condition is a method of its type. A question about several is a method of [`Condition`].
 
@@ -13,6 +14,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_actor_core::NodeId;
+
+use super::time::clock_rule::{Agreement, ClockVerdict};
 
 mod service;
 #[cfg(test)]
@@ -26,11 +29,29 @@ pub(super) struct Condition {
     pub(super) stop: StopProgress,
     pub(super) belonging: Belonging,
     pub(super) builds: BuildCondition,
+    /// `None` unless the member writes dates while it leads.
+    pub(super) clocks: Option<Box<ClockVerdict>>,
 }
 
 impl Condition {
     pub(super) fn new(service: Service) -> Self {
-        Self { service, stop: StopProgress::Running, belonging: Belonging::Stays, builds: BuildCondition::default() }
+        Self {
+            service,
+            stop: StopProgress::Running,
+            belonging: Belonging::Stays,
+            builds: BuildCondition::default(),
+            clocks: None,
+        }
+    }
+
+    /// Returns whether a majority's clocks agree with that of this leader.
+    pub(super) fn clock_agreement(&self) -> Agreement {
+        self.clocks.as_ref().map_or(Agreement::Unknown, |verdict| verdict.own)
+    }
+
+    /// Returns whether this leader knows that a voter's clock differs from those of a majority.
+    pub(super) fn is_outvoted(&self, voter: NodeId) -> bool {
+        self.clocks.as_ref().is_some_and(|verdict| verdict.outvoted.contains(&voter))
     }
 
     /// Returns whether this member may put commands into the log if it leads.

@@ -15,6 +15,7 @@ use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
 use crate::node::snapshots::new_members;
+use crate::node::time::clock_rule::ClockVerdict;
 
 impl Member {
     #[inline(always)]
@@ -157,6 +158,9 @@ impl Member {
     }
 
     fn on_role_change(&mut self, change: &RoleChange, turn: &mut Turn) {
+        if let Some(verdict) = &mut self.condition.clocks {
+            **verdict = ClockVerdict::default();
+        }
         let cx = context!(self, turn);
         self.status.announce_role(cx, &self.links.handles.subscriptions, change);
         self.log_time.leader_changed(change.noop, change.now);

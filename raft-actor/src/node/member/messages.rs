@@ -265,7 +265,10 @@ impl Member {
                 self.parts.precedences().on_report(cx.now);
             }
             Carried::AsksClock { id } => self.parts.clock_check().answer(cx, from, id),
-            Carried::Clock { id, unix_ms } => self.parts.clock_check().on_answer(cx, from, id, unix_ms),
+            Carried::Clock { id, unix_ms } => {
+                self.parts.clock_check().on_answer(cx, from, id, unix_ms);
+                self.parts.clock_poll().on_answer(cx, from, id, unix_ms);
+            }
             Carried::AsksLostFile { id } => self.parts.lost_files().on_question(cx, from, id),
             Carried::LostFile { id, loss } => self.parts.lost_files().on_answer(from, id, loss),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),

@@ -53,6 +53,7 @@ macro_rules! context {
     };
 }
 
+mod clocks;
 mod condition;
 mod duty;
 mod effects;
@@ -107,12 +108,10 @@ pub(super) struct Member {
 impl Member {
     pub(super) fn new(setup: MemberSetup) -> Self {
         let (_, in_use) = setup.sessions.time_and_version();
+        let service = Service::at_start(setup.start.builds.standby.clone(), setup.start.cannot_apply.clone());
         Self {
             key: setup.links.address.key(),
-            condition: Condition::new(Service::at_start(
-                setup.start.builds.standby.clone(),
-                setup.start.cannot_apply.clone(),
-            )),
+            condition: Condition { clocks: setup.writes_dates().then(Box::default), ..Condition::new(service) },
             ids: RequestIds::new(setup.run),
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
             precedence: PrecedenceReporter::default(),
@@ -220,12 +219,13 @@ impl Member {
             self.versions.end_hold_if_free(cx);
         }
         if self.raft.role() == Role::Leader {
-            self.versions.run(
-                context!(self, turn),
-                &self.log_time,
-                &mut self.reads,
-                self.proposals.has_unapplied_noop(),
-            );
+            // The entry of a version may have a date.
+            if self.versions.may_rise() && self.awaits_clocks() {
+                self.versions.prolong_first_wait(turn.now);
+            } else {
+                let has_unapplied_noop = self.proposals.has_unapplied_noop();
+                self.versions.run(context!(self, turn), &self.log_time, &mut self.reads, has_unapplied_noop);
+            }
             self.work(turn);
             self.log_time.record_if_due(context!(self, turn));
             self.work(turn);

@@ -69,6 +69,8 @@ impl Member {
             Order::CompactThrough(index) => self.parts.snapshots().compact_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),
             Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
+            Order::CompareClocks => self.parts.clock_poll().want_verdict(),
+            Order::SetClockVerdict(verdict) => self.set_clock_verdict(verdict, turn),
             Order::FetchOffered(offer) => self.parts.snapshot_fetch().fetch_offered(cx, offer),
             Order::FetchFromAny(index) => self.parts.snapshot_fetch().fetch_from_any(cx, index),
             Order::EndFetch => self.parts.snapshot_fetch().end_wait(),
@@ -159,6 +161,9 @@ impl Member {
 
     /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.
     fn propose(&mut self, mut batch: WriteBatch, only_in: Option<Term>, turn: &mut Turn) -> Option<WriteBatch> {
+        if self.awaits_clocks() {
+            return Some(batch);
+        }
         let cx = context!(self, turn);
         if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) || self.versions.delays_first_command() {
             return Some(batch);
@@ -207,7 +212,7 @@ impl Member {
         if cx.service().may_act_as_leader()
             && self.proposals.announce_leadership(&self.links.handles.subscriptions, applied.through)
         {
-            self.proposals.set_date_back_if_ordered(cx);
+            self.proposals.write_date_if_due(cx);
             // Commands and alarms have waited for the no-op.
             cx.order(Order::RetryParked);
             self.parts.mark_all();

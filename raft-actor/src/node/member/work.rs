@@ -149,6 +149,8 @@ impl Member {
                 | Order::CompactThrough(_)
                 | Order::Advise(_)
                 | Order::SetBuildCondition(_)
+                | Order::CompareClocks
+                | Order::SetClockVerdict(_)
                 | Order::FetchOffered(_)
                 | Order::FetchFromAny(_)
                 | Order::EndFetch

@@ -4,13 +4,17 @@
 //! cluster draws from no old seed. The leader writes the entry before its first commands, and [renews](DateReading) it as a preamble.
 //! It also writes one directly after each version, because commands that are being rehearsed may come after that version without being
 //! prepared again.
+//!
+//! **An entry with the clock [`STOPPED_MS`] stops the date**, because no date is below the one that was reached before the entry. A leader
+//! writes that while [no majority agrees](crate::node::time::clock_rule) with its clock.
 
-use raft_actor_core::Commands;
+use raft_actor_core::{Commands, Time};
 
 use super::preambles::DateReading;
 use crate::clock::{Clock, millis, unix_millis};
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
+use crate::node::time::clock_rule::{LeadersDate, OwnClock};
 use crate::node::time::log_time::LogTime;
 use crate::remedy::Remedy;
 use crate::revision;
@@ -22,6 +26,8 @@ use crate::state_machine::{SharedSessions, Versions};
 const AHEAD_MS_MAX: u64 = 5_000;
 /// For how long an operator's order to set the date back counts, in milliseconds.
 const ORDER_LIFETIME_MS: u64 = 24 * 3_600_000;
+/// The clock in an entry that stops the date.
+const STOPPED_MS: u64 = 0;
 
 /// The date entries of a group whose state machine needs them.
 pub(super) struct Dates {
@@ -63,7 +69,11 @@ impl Dates {
         log_time: &LogTime,
         commands: &Commands,
     ) -> Option<Vec<u8>> {
-        let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
+        let unix_ms = match self.leaders_date(cx) {
+            LeadersDate::Runs(unix_ms) => unix_ms,
+            LeadersDate::StandsStill { .. } => STOPPED_MS,
+        };
+        let present = reading(unix_ms, log_time.time_ms(cx.now), cx.now);
         if !self.is_understood() || self.last.is_some_and(|last| last.is_valid_at(present)) {
             return None;
         }
@@ -72,7 +82,7 @@ impl Dates {
             return None;
         }
         let entry = self.write(cx, log_time)?;
-        self.last = Some(DateReading::new(entry.unix_ms, entry.time_ms, cx.now));
+        self.last = Some(reading(entry.unix_ms, entry.time_ms, cx.now));
         Some(entry.encode())
     }
 
@@ -92,9 +102,19 @@ impl Dates {
         Some(self.write(cx, log_time)?.encode())
     }
 
-    /// Returns whether a new leader has to write an entry at once. An idle group would otherwise miss the operator's order.
-    pub(super) fn must_set_back(&self) -> bool {
-        let unix_ms = self.clock.unix_ms();
+    fn leaders_date(&self, cx: &PartContext<'_>) -> LeadersDate {
+        cx.condition.clock_agreement().date(OwnClock::from(&self.clock))
+    }
+
+    /// Returns whether the leader has to stop the date at once. The log time would otherwise raise it in an idle group.
+    pub(super) fn must_stop(&self, cx: &PartContext<'_>) -> bool {
+        cx.condition.clock_agreement().is_disputed()
+            && self.sessions.lock().last_clock_ms().is_some_and(|unix_ms| unix_ms != STOPPED_MS)
+    }
+
+    /// Returns whether the leader has to set the date back at once. An idle group would otherwise miss the operator's order.
+    pub(super) fn must_set_back(&self, cx: &PartContext<'_>) -> bool {
+        let LeadersDate::Runs(unix_ms) = self.leaders_date(cx) else { return false };
         self.may_set_back(unix_ms) && self.sessions.lock().date_ahead_ms(unix_ms) > AHEAD_MS_MAX
     }
 
@@ -109,7 +129,22 @@ impl Dates {
             return None;
         }
         let time_ms = millis(log_time.leader_time(cx.now)?);
-        let unix_ms = self.clock.unix_ms();
+        let (unix_ms, sets_back) = match self.leaders_date(cx) {
+            LeadersDate::Runs(unix_ms) => (unix_ms, self.sets_back_to(cx, unix_ms)),
+            LeadersDate::StandsStill { first_ms } if self.sessions.lock().last_clock_ms().is_none() => {
+                (first_ms, false)
+            }
+            LeadersDate::StandsStill { .. } => (STOPPED_MS, false),
+        };
+        let mut seed = self.clock.seed();
+        seed.iter_mut()
+            .zip(self.salt.iter().flat_map(|salt| salt.to_le_bytes()))
+            .for_each(|(byte, salt)| *byte ^= salt);
+        Some(DateEntry { time_ms, unix_ms, sets_back, seed: Seed(seed) })
+    }
+
+    /// Returns whether the date goes back to this clock. Warns if the date is ahead of it.
+    fn sets_back_to(&self, cx: &PartContext<'_>, unix_ms: u64) -> bool {
         let ahead_ms = self.sessions.lock().date_ahead_ms(unix_ms);
         let sets_back = ahead_ms > AHEAD_MS_MAX && self.may_set_back(unix_ms);
         let seconds = ahead_ms / 1000;
@@ -122,11 +157,7 @@ impl Dates {
                  the clocks of all nodes. If this one is right and you cannot wait, restart the nodes one at a time with the option \
                  set_date_back; see docs/operate/RECOVERY.md#a-wrong-date");
         }
-        let mut seed = self.clock.seed();
-        seed.iter_mut()
-            .zip(self.salt.iter().flat_map(|salt| salt.to_le_bytes()))
-            .for_each(|(byte, salt)| *byte ^= salt);
-        Some(DateEntry { time_ms, unix_ms, sets_back, seed: Seed(seed) })
+        sets_back
     }
 
     /// Makes the next commands get an entry, because the last one may not have been appended.
@@ -146,4 +177,9 @@ impl Dates {
         self.appended_revision = 0;
         self.forget_last();
     }
+}
+
+/// A date that is stopped does not depend on the log time, so its entry needs no renewal when that passes.
+fn reading(unix_ms: u64, time_ms: u64, at: Time) -> DateReading {
+    DateReading::new(unix_ms, if unix_ms == STOPPED_MS { 0 } else { time_ms }, at)
 }

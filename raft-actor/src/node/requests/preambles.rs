@@ -3,7 +3,11 @@
 //! A database computes the date of a command from the last preamble and the log time. The log time stands still without a leader,
 //! so each leader writes a preamble before its first command. It writes another one when its clock has been set, when
 //! its disk has become so low that deletions need a limit, and when an older build has come or gone.
+//!
+//! While [no majority agrees](crate::node::time::clock_rule) with the leader's clock, each batch of commands gets a preamble with the last
+//! date. So that date stands still.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,11 +17,12 @@ use crate::clock::Clock;
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::snapshots::disk_space;
+use crate::node::time::clock_rule::{LeadersDate, OwnClock};
 use crate::node::time::log_time::LogTime;
 use crate::revision;
-use crate::state_machine::Versions;
 use crate::state_machine::entry::PreambleEntry;
 use crate::state_machine::snapshots::SnapshotStore;
+use crate::state_machine::{SharedBacklog, Versions};
 
 /// Maximum difference between the leader's clock and the date of its commands, in milliseconds.
 const DRIFT_MS_MAX: u64 = 100;
@@ -58,6 +63,10 @@ pub(super) struct Preambles {
     has_appended: bool,
     /// The reading in the last preamble that this leader has proposed.
     last: Option<DateReading>,
+    /// The last date that this leader has given to commands, in milliseconds since 1970.
+    reached_ms: Option<u64>,
+    /// Has the date of the last entry that the database has applied.
+    backlog: Option<Arc<SharedBacklog>>,
 }
 
 impl Preambles {
@@ -74,6 +83,8 @@ impl Preambles {
             scarcity: 0,
             has_appended: false,
             last: None,
+            reached_ms: None,
+            backlog: setup.backlog.clone(),
         })
     }
 
@@ -91,8 +102,12 @@ impl Preambles {
         if !(self.revision >= revision::PREAMBLES || self.has_appended) || !cx.service().applies_entries() {
             return None;
         }
-        let present = DateReading::new(self.clock.unix_ms(), log_time.time_ms(cx.now), cx.now);
-        if self.last.is_some_and(|last| last.is_valid_at(present)) && self.scarcity == self.measure_scarcity(cx) {
+        let present = DateReading::new(self.next_date_ms(cx), log_time.time_ms(cx.now), cx.now);
+        let stands_still = cx.condition.clock_agreement().is_disputed();
+        if !stands_still
+            && self.last.is_some_and(|last| last.is_valid_at(present))
+            && self.scarcity == self.measure_scarcity(cx)
+        {
             return None;
         }
         Some(self.write(cx, log_time, Versions { commands: 0, revision: revision::PREAMBLES }, self.last.is_none()))
@@ -108,6 +123,18 @@ impl Preambles {
         (versions.revision >= revision::PREAMBLES).then(|| self.write(cx, log_time, versions, true))
     }
 
+    /// Returns the date of the next commands.
+    fn next_date_ms(&mut self, cx: &PartContext<'_>) -> u64 {
+        let date_ms = match cx.condition.clock_agreement().date(OwnClock::from(&self.clock)) {
+            LeadersDate::Runs(unix_ms) => unix_ms,
+            LeadersDate::StandsStill { first_ms } => {
+                self.reached_ms.or_else(|| self.backlog.as_ref()?.database_date_ms()).unwrap_or(first_ms)
+            }
+        };
+        self.reached_ms = Some(date_ms);
+        date_ms
+    }
+
     fn measure_scarcity(&self, cx: &PartContext<'_>) -> u8 {
         let is_low = self.revision >= revision::SQL_FUNCTIONS && disk_space::is_full(cx);
         is_low.then(|| self.snapshots.scarce_bytes(1)).flatten().map_or(0, |free| free.max(1).ilog2() as u8 + 1)
@@ -115,16 +142,15 @@ impl Preambles {
 
     fn write(&mut self, cx: &PartContext<'_>, log_time: &mut LogTime, versions: Versions, has_note: bool) -> Vec<u8> {
         self.scarcity = self.measure_scarcity(cx);
-        let clock = &self.clock;
         let time_ms = log_time.stamp_own_entry(cx.now);
-        let unix_ms = clock.unix_ms();
+        let unix_ms = self.next_date_ms(cx);
         let note = match &self.note_beside_older_builds {
             Some(note) if self.has_older_build => note,
             Some(_) | None => &self.note,
         };
         let note = if has_note { &note[..] } else { &[] };
         self.last = Some(DateReading::new(unix_ms, time_ms, cx.now));
-        PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: clock.seed(), note }.encode()
+        PreambleEntry { versions, time_ms, unix_ms, scarcity: self.scarcity, seed: self.clock.seed(), note }.encode()
     }
 
     /// The core has appended or refused the entries that were just proposed.
@@ -141,6 +167,7 @@ impl Preambles {
 
     pub(super) fn on_role_change(&mut self) {
         self.has_appended = false;
+        self.reached_ms = None;
         self.last = None;
     }
 }

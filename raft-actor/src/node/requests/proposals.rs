@@ -57,7 +57,7 @@ pub(in crate::node) struct Proposals {
 pub(in crate::node) enum OwnEntry {
     Version(Versions),
     Time,
-    /// The date, which an operator wants set back.
+    /// The date, which has to stop, or which an operator wants set back.
     Date,
     Alarm(DueAlarm),
     /// A purge entry with this index, and where its position goes.
@@ -379,9 +379,13 @@ impl Proposals {
         self.dates.iter_mut().for_each(|dates| dates.on_applied(in_use));
     }
 
-    /// Lets a new leader that has applied its no-op carry out an operator's order to set the date back.
-    pub(in crate::node) fn set_date_back_if_ordered(&self, cx: &mut PartContext<'_>) {
-        if self.dates.as_ref().is_some_and(|dates| dates.must_set_back()) && cx.is_leader() && may_propose_own(cx) {
+    /// Lets a leader that has applied its no-op stop the date or set it back, without waiting for a command.
+    pub(in crate::node) fn write_date_if_due(&self, cx: &mut PartContext<'_>) {
+        let Some(dates) = &self.dates else { return };
+        // The next build could not pass the entry, if this one has stored its last state already.
+        let must_stop = dates.must_stop(cx) && !cx.condition.hands_state_over();
+        let is_ready = cx.is_leader() && !self.has_unapplied_noop() && may_propose_own(cx);
+        if is_ready && (must_stop || dates.must_set_back(cx)) {
             cx.order(Order::Propose(OwnEntry::Date));
         }
     }

@@ -98,14 +98,15 @@ impl Speeds {
         }
     }
 
-    /// Tells the core, before a transfer, which voters are too slow to lead, and which of the others this group prefers.
+    /// Tells the core, before a transfer, which voters must not lead, because they are too slow or have a wrong clock, and which of the others
+    /// this group prefers.
     pub(super) fn rank_successors(&self, cx: &mut PartContext<'_>) {
         let preferred = leader_spread::choose_successor(cx, |voter| self.is_willing(cx, voter));
         let raft = cx.raft;
         for (voter, _) in raft.peers() {
             let rank = match preferred {
                 Some(preferred) if preferred == voter => SuccessorRank::Preferred,
-                _ if self.is_too_slow(cx, voter) => SuccessorRank::TooSlow,
+                _ if self.is_too_slow(cx, voter) || cx.condition.is_outvoted(voter) => SuccessorRank::TooSlow,
                 _ => SuccessorRank::Able,
             };
             cx.input(Input::Leader(LeaderInput::Successor { voter, rank }));
@@ -117,6 +118,7 @@ impl Speeds {
         !self.is_too_slow(cx, voter)
             && self.peer(voter).declines_until <= cx.now
             && cx.raft.precedence(voter).is_willing
+            && !cx.condition.is_outvoted(voter)
     }
 
     fn is_too_slow(&self, cx: &PartContext<'_>, voter: NodeId) -> bool {

@@ -7,7 +7,8 @@
 //! new leader knows it once it has applied its no-op, which is also when it first knows the log time.
 //!
 //! The state machine also names the date of its next [timer at a date](crate::date_and_random::DateTimers). The leader compares that with
-//! its own clock, because the date in the log stands still in an idle group and during an outage.
+//! its own clock, because the date in the log stands still in an idle group and during an outage. Its clock counts only while a
+//! [majority agrees](super::clock_rule) with it.
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use actix::Recipient;
 use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot;
 
+use super::clock_rule::{ComparisonNeed, LeadersDate, OwnClock};
 use super::log_time::LogTime;
 use crate::clock::{Clock, millis};
 use crate::handle::ClientQueue;
@@ -248,7 +250,7 @@ impl MachineAlarm {
         self.not_before = Time::ZERO;
     }
 
-    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, log_time: &LogTime) {
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime) {
         self.rings_at = Time::NEVER;
         if matches!(self.phase, Phase::Appended(last) if last <= cx.raft.applied()) {
             self.phase = Phase::Waiting;
@@ -259,8 +261,15 @@ impl MachineAlarm {
         let Some(time) = log_time.leader_time(cx.now) else { return };
         let mut wait = self.awaited.deadline.map(|deadline| deadline.saturating_sub(time));
         let mut unix_ms = None;
-        if let Some(date_ms) = self.awaited.date_ms {
-            let present_ms = self.clock.unix_ms();
+        let agreement = cx.condition.clock_agreement();
+        // Each verdict on the clocks lets this part run again.
+        if let Some(date_ms) = self.awaited.date_ms
+            && let own = OwnClock::from(&self.clock)
+            && let LeadersDate::Runs(present_ms) = agreement.date(own)
+        {
+            if agreement.is_void(own) {
+                return cx.order(Order::CompareClocks);
+            }
             let until_date = Duration::from_millis(date_ms.saturating_sub(present_ms)).min(READ_CLOCK_EVERY);
             wait = Some(wait.map_or(until_date, |wait| wait.min(until_date)));
             unix_ms = until_date.is_zero().then_some(present_ms);
@@ -270,6 +279,9 @@ impl MachineAlarm {
         if cx.now < rings_at {
             self.rings_at = rings_at;
             return;
+        }
+        if cx.condition.clocks.is_some() && agreement.need(OwnClock::from(&self.clock)) == ComparisonNeed::First {
+            return cx.order(Order::CompareClocks);
         }
         self.phase = Phase::Asking;
         let (answer, answered) = oneshot::channel();

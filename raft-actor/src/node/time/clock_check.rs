@@ -1,4 +1,4 @@
-//! Compares a member's clock with its leader's, so that a wrong one shows before its node leads and gives handlers a wrong date.
+//! Compares a member's clock with its leader's, so that a wrong one shows before the date depends on it.
 //!
 //! **Right clocks never differ.** The leader reads its clock between the member's question and the arrival of the answer. So only a reading
 //! outside of that span counts, however slow the link or the leader is. No date in the log is used, because an entry may be old.
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_actor_core::{NodeId, Time};
 
+use super::clock_rule::OFFSET_MAX;
 use crate::clock::Clock;
 use crate::envelope::Carried;
 use crate::node::MemberSetup;
@@ -18,8 +19,6 @@ use crate::state_machine::SharedBacklog;
 /// How long after it has learnt of a leader a member asks, and how long it waits between two questions.
 const FIRST_QUESTION_AFTER: Duration = Duration::from_secs(1);
 const ASK_EVERY: Duration = Duration::from_secs(10);
-/// How far two clocks may differ without a warning.
-const OFFSET_MAX: Duration = Duration::from_secs(5);
 const WARN_EVERY: Duration = Duration::from_secs(600);
 
 pub(in crate::node) struct ClockCheck {
@@ -94,7 +93,7 @@ impl ClockCheck {
             self.warn_at = cx.now.after(WARN_EVERY);
             let side = if ahead_ms > behind_ms { "ahead of" } else { "behind" };
             tracing::warn!(node = %cx.node(), group = %cx.group(),
-                "this node's clock is {} s {side} that of its leader, node {leader}. Commands get their date from the leader's clock, so \
+                "this node's clock is {} s {side} that of its leader, node {leader}. The date stands still unless most voters' clocks agree, so \
                  correct the wrong clock now; see docs/operate/RECOVERY.md#a-wrong-date", offset.as_secs());
         }
     }

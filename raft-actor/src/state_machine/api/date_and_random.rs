@@ -25,7 +25,8 @@ pub trait DateAndRandom: sealed::Sealed {
     /// [set it back](crate::HostBuilder::set_date_back). It may stand still or jump ahead, so let things expire by
     /// [`time`](ApplyContext::time).
     ///
-    /// After a leader whose clock was ahead, the date stands still until the clocks of the other members have caught up. Timers
+    /// The date stands still while no majority of the voters has a clock within 5 s of the leader's, so one wrong clock does not move it. After
+    /// a majority's clocks were ahead, it stands still until the corrected clocks have caught up. Timers
     /// count log time, so an outage makes them late by the calendar. To meet a date, use [`DateTimers`](crate::date_and_random::DateTimers).
     ///
     /// # Panics

@@ -32,6 +32,12 @@ impl BacklogPublisher {
         self.shared.as_ref().map(|shared| shared.key_limits).unwrap_or_default()
     }
 
+    pub(crate) fn publish_database_date(&self, since_1970: Option<Duration>) {
+        if let Some(shared) = &self.shared {
+            shared.database_date_ms.store(since_1970.map_or(0, millis), Ordering::Relaxed);
+        }
+    }
+
     #[inline]
     pub(crate) fn publish(&mut self, backlog: Backlog, ctx: &QueryContext, sessions: &SharedSessions) {
         let have_keys_aged = self.reported_time != ctx.time() && sessions.lock().has_keys();
@@ -53,11 +59,20 @@ pub(crate) struct SharedBacklog {
     key_limits: KeyLimits,
     clock: Clock,
     clock_offset_s: AtomicU64,
+    /// The date that a database has reached by its preambles, in milliseconds since 1970, or 0.
+    database_date_ms: AtomicU64,
 }
 
 impl SharedBacklog {
     pub(crate) fn new(sessions: SharedSessions, key_limits: KeyLimits, clock: Clock) -> Self {
-        Self { last: Mutex::default(), sessions, key_limits, clock, clock_offset_s: AtomicU64::new(0) }
+        Self {
+            last: Mutex::default(),
+            sessions,
+            key_limits,
+            clock,
+            clock_offset_s: AtomicU64::new(0),
+            database_date_ms: AtomicU64::new(0),
+        }
     }
 
     fn publish(&self, mut backlog: Backlog, ctx: &QueryContext) {
@@ -78,6 +93,12 @@ impl SharedBacklog {
     /// Returns by how much the date of the handlers is ahead of this node's clock.
     pub(crate) fn date_ahead(&self) -> Duration {
         Duration::from_millis(self.sessions.lock().date_ahead_ms(self.clock.unix_ms()))
+    }
+
+    /// Returns the [date of a database](crate::OnDisk::date_at) at the last entry that it has applied, in milliseconds since 1970.
+    pub(crate) fn database_date_ms(&self) -> Option<u64> {
+        let date_ms = self.database_date_ms.load(Ordering::Relaxed);
+        (date_ms > 0).then_some(date_ms)
     }
 
     pub(crate) fn set_clock_offset(&self, offset: Duration) {

@@ -17,6 +17,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Publishes a view and the backlog of the present state, unless the state may be wrong.
     pub(crate) fn publish_state(&mut self) {
         self.report_refused_migration();
+        self.publish_database_date();
         if !self.service.serves() || self.is_unproven() {
             return self.publisher.withdraw();
         }
@@ -25,6 +26,13 @@ impl<S: StateMachine> MachineRunner<S> {
         let mut backlog = Backlog::default();
         (const { S::HOOKS.report_backlog })(&self.state.machine, &ctx, &mut backlog);
         self.backlog.publish(backlog, &ctx, self.state.sessions.shared());
+    }
+
+    /// Tells the node at which date the database would stand still.
+    fn publish_database_date(&mut self) {
+        let Some(disk) = self.state.machine.on_disk() else { return };
+        let time = std::time::Duration::from_millis(self.state.sessions.time_ms());
+        self.backlog.publish_database_date(disk.date_at(time));
     }
 
     /// Tells the node if a migration is refused, or no longer is.

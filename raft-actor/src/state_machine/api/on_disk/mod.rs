@@ -291,6 +291,14 @@ pub trait OnDisk {
         Ok(())
     }
 
+    /// Returns the date that the last preamble gives a command at this log time, as the time since 1970. Called after each batch.
+    ///
+    /// A leader repeats that date in its preambles while no majority's clocks agree with its own. With `None`, a new leader repeats the
+    /// earliest of the voters' clocks instead.
+    fn date_at(&self, _time: std::time::Duration) -> Option<std::time::Duration> {
+        None
+    }
+
     /// Returns why the next migration was refused, for the [status](crate::Status::refused_migration). Called when the machine starts,
     /// and after each batch and each `load`.
     fn refused_migration(&self) -> Option<&str> {

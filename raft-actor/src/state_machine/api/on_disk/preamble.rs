@@ -12,7 +12,8 @@ pub struct Preamble<'a> {
     pub index: LogIndex,
     /// The [log time](crate::ApplyContext::time) of the entry.
     pub time: Duration,
-    /// The leader's time since 1970 at that log time. Add the log time that has passed since, to get the date of a command.
+    /// The leader's time since 1970 at that log time. Add the log time that has passed since, to get the date of a command. While no
+    /// majority's clocks agree with the leader's, it is the [last date](crate::OnDisk::date_at) instead.
     pub unix_time: Duration,
     /// Random bytes from the leader's operating system.
     pub seed: [u8; 32],

@@ -50,6 +50,11 @@ impl Calendar {
 }
 
 impl Sessions {
+    /// Returns the clock in the last date entry, if there was one.
+    pub(crate) fn last_clock_ms(&self) -> Option<u64> {
+        self.calendar.as_ref().map(|calendar| calendar.unix_ms)
+    }
+
     /// Returns by how much the date of the last entry is ahead of a clock that shows `unix_ms`.
     pub(crate) fn date_ahead_ms(&self, unix_ms: u64) -> u64 {
         self.calendar.as_ref().map_or(0, |calendar| calendar.date_ms(self.time_ms).saturating_sub(unix_ms))
@@ -74,6 +79,14 @@ mod tests {
         assert_eq!([400, 4_600, 4_700].map(|time| right.date_ms(time)), [9_200, 9_200, 9_300]);
         let set_back = Calendar::after(Some(&right), &DateEntry { sets_back: true, ..entry(500, 5_100) }, 400);
         assert_eq!(set_back.date_ms(500), 5_100);
+    }
+
+    /// A leader relies on this while no majority agrees with its clock, also beside members of earlier releases.
+    #[test]
+    fn entry_with_the_clock_zero_stops_the_date() {
+        let running = Calendar::after(None, &entry(100, 1_800_000_000_000), 0);
+        let stopped = Calendar::after(Some(&running), &entry(400, 0), 300);
+        assert_eq!([400, 86_400_000].map(|time| stopped.date_ms(time)), [1_800_000_000_200; 2]);
     }
 
     proptest! {
