@@ -141,9 +141,15 @@ impl World {
         Box::new(move || Duration::from_micros(time.now()))
     }
 
-    /// Sets by how many seconds a server's calendar is ahead of its monotonic clock, which stays as it is.
+    /// Sets by how many seconds a server's calendar is ahead of the [true date](Self::true_date). Its monotonic clock stays as it is.
     pub fn set_calendar_error(&mut self, node: NodeId, seconds: i64) {
         self.engine.node(node).clock.set_calendar_error(seconds);
+    }
+
+    /// Returns what a correct calendar shows.
+    pub fn true_date(&self) -> std::time::SystemTime {
+        let start = Duration::from_secs(crate::virtual_time::CALENDAR_START_S);
+        std::time::UNIX_EPOCH + start + Duration::from_micros(self.engine.time.now())
     }
 
     /// Returns what a server's calendar shows.

@@ -48,8 +48,8 @@ impl VirtualTime {
 /// The rate of a correct clock: microseconds that it advances in a million microseconds of virtual time.
 pub(super) const CORRECT_RATE: u64 = 1_000_000;
 
-/// What a correct calendar shows when its clock shows 0, in seconds since 1970.
-const CALENDAR_START_S: u64 = 1_800_000_000;
+/// What a correct calendar shows at the virtual time 0, in seconds since 1970.
+pub(super) const CALENDAR_START_S: u64 = 1_800_000_000;
 
 /// The clock of a server, which also decides how long its disk and its state machine take.
 #[derive(Debug)]
@@ -174,8 +174,12 @@ impl NodeClock {
         self.world.clock_gain().us += by_us;
     }
 
+    /// Lets the calendar be ahead of the true date by this many seconds, and less than one more, whatever this clock has gained or lost.
     pub(super) fn set_calendar_error(&self, seconds: i64) {
-        self.state().calendar_error_s = seconds;
+        let world = self.world.now();
+        let mut state = self.state();
+        let gained_us = state.at(world).cast_signed() - world.cast_signed();
+        state.calendar_error_s = seconds - gained_us.div_euclid(1_000_000);
     }
 
     /// Sets the duration of syncs from now on.

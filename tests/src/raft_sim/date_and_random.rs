@@ -1,4 +1,4 @@
-//! Two further runs for every fourth seed of `--actors`, with a program that uses the date and random numbers.
+//! Two further runs for every fourth seed of `--actors`, and the only ones of `--actors --dates`, with a program that uses the date and random numbers.
 //!
 //! The first has the faults, restores and recoveries of the seed. The simulator's own checks compare the dates and seeds of all members,
 //! and replay the log with them. The second is a [script](wrong_clocks) with a supervised program and an operator.

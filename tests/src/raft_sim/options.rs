@@ -28,7 +28,7 @@ pub struct Options {
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
-    #[arg(default_value_if("mistakes", "true", "12"))]
+    #[arg(default_value_if("mistakes", "true", "12"), default_value_if("dates", "true", "6"))]
     #[arg(default_value_if("entities", "true", "15"), default_value_if("disks", "true", "8"))]
     pub virtual_seconds: Duration,
     /// The faults: all, none, or some of net, disk, crash, clock, membership, leadership, or single kinds (any other
@@ -53,6 +53,10 @@ pub struct Options {
     /// Run a replicated actor instead of the register: alarms, waiting reads, an outbox and a feed
     #[arg(long, conflicts_with = "on_disk")]
     pub actors: bool,
+    /// With --actors: run only the program with dates, on 2 to 5 voters, whose leader gets a wrong clock. --virtual-seconds is 6 by
+    /// default, and 10 at most
+    #[arg(long, requires = "actors", conflicts_with_all = ["replace", "groups", "clients", "events"])]
+    pub dates: bool,
     /// Run entities in shards, while hosts come and go, and restore a backup of them. --clients then counts for each host, and
     /// --virtual-seconds is 15 by default
     #[arg(long, conflicts_with_all = ["on_disk", "actors", "replace", "groups", "events"])]
@@ -216,6 +220,8 @@ impl Options {
     pub fn run(&self, seed: u64) -> RunConfig {
         let drawn = if self.releases {
             RunConfig::of_releases(seed)
+        } else if self.dates {
+            RunConfig::of_dates(seed)
         } else {
             RunConfig::of_mix(seed, self.entities, self.disks, self.mistakes)
         };
@@ -231,6 +237,7 @@ impl Options {
             faults: self.faults.clone().unwrap_or(drawn.faults),
             replaces: self.replace,
             actors: self.actors,
+            dates: self.dates,
             entities: self.entities,
             disks: self.disks,
             mistakes: self.mistakes,

@@ -31,6 +31,8 @@ pub struct RunConfig {
     pub replaces: bool,
     /// Whether the state machine is a replicated actor with timers, an outbox and a feed, instead of the register.
     pub actors: bool,
+    /// Whether that actor is only the one with dates, whose leader gets a wrong clock.
+    pub dates: bool,
     /// Whether the servers are hosts of entities.
     pub entities: bool,
     /// Whether this is a short run with many changes of disks. Only the seed and the duration apply to it.
@@ -134,6 +136,7 @@ impl RunConfig {
             faults,
             replaces: false,
             actors: false,
+            dates: false,
             entities: false,
             disks: false,
             mistakes: false,
@@ -178,6 +181,12 @@ impl RunConfig {
     pub fn of_releases(seed: u64) -> Self {
         let nodes = *SimRng::new(seed ^ u64::from_be_bytes(*b"how many")).pick(&[1, 2, 3, 3, 3, 3, 4, 5]);
         Self { releases: true, nodes, lasting: Duration::from_secs(8), ..Self::of_mistakes(seed, false) }
+    }
+
+    /// Returns the run of a seed with dates and wrong clocks.
+    pub fn of_dates(seed: u64) -> Self {
+        let nodes = *SimRng::new(seed ^ u64::from_be_bytes(*b"how many")).pick(&[2, 3, 3, 3, 4, 5]);
+        Self { actors: true, dates: true, nodes, groups: 1, lasting: Duration::from_secs(6), ..Self::of(seed) }
     }
 
     pub(super) fn of_mix(seed: u64, entities: bool, disks: bool, mistakes: bool) -> Self {
@@ -254,6 +263,7 @@ impl fmt::Display for RunConfig {
             faults,
             replaces,
             actors,
+            dates,
             entities,
             disks,
             mistakes,
@@ -262,11 +272,17 @@ impl fmt::Display for RunConfig {
             no_scripts,
             only_faults,
         } = self;
-        let drawn =
-            if *releases { Self::of_releases(*seed) } else { Self::of_mix(*seed, *entities, *disks, *mistakes) };
+        let drawn = if *releases {
+            Self::of_releases(*seed)
+        } else if *dates {
+            Self::of_dates(*seed)
+        } else {
+            Self::of_mix(*seed, *entities, *disks, *mistakes)
+        };
         write!(f, "raft-sim --seed {seed}{}", if *on_disk { " --on-disk" } else { "" })?;
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
+        write!(f, "{}", if *dates { " --dates" } else { "" })?;
         write!(f, "{}", if *mistakes { " --mistakes" } else { "" })?;
         write!(f, "{}", if *panics { " --panics" } else { "" })?;
         write!(f, "{}", if *releases { " --releases" } else { "" })?;

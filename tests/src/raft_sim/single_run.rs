@@ -87,6 +87,9 @@ pub fn attempt_recorded<S: Machine>(run: &RunConfig, traced: bool, recording: Op
         if run.disks {
             return raft_simulator::internal::disk_changes::run(run.seed, run.lasting, traced);
         }
+        if run.dates {
+            return super::date_and_random::run(run, traced);
+        }
         if run.actors {
             let cluster = run.configure(replicated_actor::cluster(run.nodes));
             let mut report =

@@ -189,6 +189,11 @@ fn snapshot_without_a_command_passes() {
 }
 
 #[test]
+fn seeds_with_a_leader_whose_clock_is_wrong_pass() {
+    assert_seeds_pass(0..8, &["--actors", "--dates"]);
+}
+
+#[test]
 fn seeds_with_replicated_actors_pass() {
     let Some(summary) = assert_seeds_pass(5..12, &["--virtual-seconds", "20", "--actors"]) else { return };
     for situation in ["message_delivered_again", "feed_compacted", "snapshot_installed"] {

@@ -3,6 +3,7 @@
 //! In half of the runs, the program first gains dates in a release with one build at a time.
 
 mod date_timers;
+mod wrong_leader;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,8 @@ use crate::raft_sim::RunConfig;
 const TICK: Duration = Duration::from_millis(100);
 /// Maximum number of ticks for each step after the faults.
 const PATIENCE: u32 = 600;
+/// How long calendars are set at random in a stage without other faults.
+const CALM_STAGE: Duration = Duration::from_secs(3);
 const YEAR_S: i64 = 365 * 86_400;
 /// By how many seconds a calendar may be wrong. The first one shows 1970.
 const ERRORS_S: [i64; 8] = [-60 * YEAR_S, -YEAR_S, -3_600, -2, 0, 2, 3_600, YEAR_S];
@@ -66,8 +69,14 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
             script.ship_dates()?;
         }
         script.sell_more()?;
-        script.world.add_faults(&faults, script.world.now());
-        script.disturb_calendars(run.lasting)?;
+        // Only one of the two stages with wrong calendars has the other faults.
+        let (first, second) =
+            faults.split_at(if run.dates || script.chance.happens(500_000) { faults.len() } else { 0 });
+        let lasting = |faults: &[_]| if faults.is_empty() { run.lasting.min(CALM_STAGE) } else { run.lasting };
+        script.world.add_faults(first, script.world.now());
+        script.lead_with_wrong_calendar(lasting(first))?;
+        script.world.add_faults(second, script.world.now());
+        script.disturb_calendars(lasting(second))?;
         let tickets = script.check_tickets()?;
         script.require("date_never_goes_back", tickets.is_sorted_by_key(|ticket| ticket.date), &tickets)?;
         script.check_reminders()?;
@@ -198,13 +207,21 @@ impl<'a> Script<'a> {
         let end = self.world.now() + lasting;
         while self.world.now() < end {
             if self.chance.happens(200_000) {
-                self.world.set_calendar_error(*self.chance.pick(&self.nodes), *self.chance.pick(&ERRORS_S));
+                // It takes the calendars of a majority to move the date.
+                let error_s = *self.chance.pick(&ERRORS_S);
+                for _ in 0..self.chance.between(1..=self.nodes.len() as u64) {
+                    self.world.set_calendar_error(*self.chance.pick(&self.nodes), error_s);
+                }
             }
             self.pause()?;
         }
         self.world.heal_all();
-        self.nodes.iter().for_each(|node| self.world.set_calendar_error(*node, 0));
+        self.correct_calendars();
         self.sell_more().map(drop)
+    }
+
+    fn correct_calendars(&mut self) {
+        self.nodes.iter().for_each(|node| self.world.set_calendar_error(*node, 0));
     }
 
     /// Checks that each member has all tickets that clients have got, in one order and with distinct numbers. Returns them.

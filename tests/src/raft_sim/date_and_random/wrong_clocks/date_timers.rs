@@ -48,7 +48,7 @@ impl Script<'_> {
             self.world.run_for(Duration::from_secs(5))?;
         }
         for node in &self.nodes {
-            let skew_s = self.chance.between(0..=4);
+            let skew_s = self.chance.between(0..=3);
             self.world.set_calendar_error(*node, (DRIFT_MAX.as_secs() * 4 + skew_s).cast_signed());
             if has_outage {
                 self.world.switch_on(*node);
