@@ -32,13 +32,17 @@ fn no_release_changes_a_result() {
 /// In this run, the new build panics in a replay that the operator has accepted, and a corrected build takes over.
 #[test]
 fn corrected_build_follows_an_accepted_replay_that_panics() {
-    assert_eq!(report(112).situations.release_replay_panicked, 1);
+    assert_eq!(report_of_twelve_seconds(107_001_589).situations.release_replay_panicked, 1);
 }
 
 /// Runs a seed as `raft-sim` does by default.
-fn run_for_twelve_seconds(seed: u64) {
+fn report_of_twelve_seconds(seed: u64) -> Report {
     let config = RunConfig { lasting: std::time::Duration::from_secs(12), ..RunConfig::of_releases(seed) };
-    run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
+    run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"))
+}
+
+fn run_for_twelve_seconds(seed: u64) {
+    report_of_twelve_seconds(seed);
 }
 
 /// In these runs, a slow leader's answer to a tip or an order is overdue while the caller's node stops.
