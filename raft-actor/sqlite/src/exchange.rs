@@ -25,18 +25,13 @@ const MIGRATIONS_MAX: u32 = 100_000;
 /// Turns a SQLite file into a backup, with which `raftctl restore` begins the cluster `cluster`. The file is only read, and
 /// may be in use. Deleted rows are left out.
 ///
-/// The database takes the place of the program's schema. It gets all migrations, except for those that an [export] has listed in it.
-/// So this function logs a warning. Use [`import_migrated`] for a file that has had some of them.
+/// The database takes the place of the program's schema. The file must be an [export] that lists the migrations that it has had,
+/// because the cluster runs all others. For any other file, use [`import_migrated`].
 ///
 /// # Errors
-/// If the database is damaged, breaks a foreign key or needs an extension. Also if `backup` exists, or cannot be written.
+/// If the database is damaged, breaks a foreign key or needs an extension, or lists no migrations. Also if `backup` exists, or cannot be written.
 pub fn import(database: impl AsRef<Path>, backup: impl AsRef<Path>, cluster: &str) -> io::Result<()> {
-    import_file(database.as_ref(), backup.as_ref(), cluster, None)?;
-    tracing::warn!(
-        "the cluster will run all migrations on the imported database, except for those that an export has listed in it. If it has had \
-         others, use import_migrated"
-    );
-    Ok(())
+    import_file(database.as_ref(), backup.as_ref(), cluster, None)
 }
 
 /// Like [`import`], for a file that has had this number of the program's [migrations](crate::Sqlite::with_migrations), counted from the
@@ -72,6 +67,13 @@ fn import_file(database: &Path, backup: &Path, cluster: &str, migrations: Option
         vacuum_into(&source, &whole)?;
         let db = open_scratch(&whole)?;
         check_importable(&db)?;
+        if migrations.is_none() && !has_table(&db, MIGRATIONS_TABLE)? {
+            return Err(refusal(
+                "it does not say which of the program's migrations it has had, and running one twice could damage its rows. Give \
+                 their number, which may be 0, with --migrations COUNT or to import_migrated"
+                    .to_owned(),
+            ));
+        }
         remove_remains(&db)?;
         db.execute_batch(CREATE_RECORDS)?;
         Settings::create_tables(&db).and_then(|()| Settings::default().write(&db))?;

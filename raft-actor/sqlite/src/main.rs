@@ -14,9 +14,6 @@ Examples:
   raftctl --node http://127.0.0.1:8101 backup monday.backup
   raft-sqlite export monday.backup monday.db";
 
-const MIGRATIONS_WARNING: &str = "the cluster will run all migrations on this database, except for those that an export has listed in \
-    it. If it has had others, remove the backup, and import it again with --migrations COUNT";
-
 /// Converts between SQLite files and the backups of a cluster
 #[derive(Parser)]
 #[command(name = "raft-sqlite", version, after_help = EXAMPLES)]
@@ -39,7 +36,8 @@ enum Command {
         /// Name of the new cluster
         #[arg(long, value_name = "NAME")]
         cluster: String,
-        /// How many of the program's migrations the file has had. The cluster runs only the later ones
+        /// How many of the program's migrations the file has had. The cluster runs only the later ones. It is required,
+        /// unless the file is an export that lists its migrations
         #[arg(long, value_name = "COUNT")]
         migrations: Option<u32>,
     },
@@ -58,8 +56,7 @@ fn main() -> ExitCode {
         Command::Import { database, backup, cluster, migrations } => (
             match migrations {
                 Some(count) => raft_actor_sqlite::import_migrated(database, backup, cluster, *count),
-                None => raft_actor_sqlite::import(database, backup, cluster)
-                    .inspect(|()| drop(writeln!(stderr(), "raft-sqlite: warning: {MIGRATIONS_WARNING}"))),
+                None => raft_actor_sqlite::import(database, backup, cluster),
             },
             backup,
             "Begin the cluster with: raftctl restore FILE --data-dir DIR --address HOST:PORT",

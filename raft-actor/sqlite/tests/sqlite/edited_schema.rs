@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_actor::{DesiredMembership, StateMachine};
-use raft_actor_sqlite::{Sqlite, import};
+use raft_actor_sqlite::{Sqlite, import_migrated};
 use raft_test_support::wait::wait_until;
 use rusqlite::Connection;
 
@@ -77,7 +77,7 @@ async fn restored_and_imported_databases_adopt_the_present_text() {
     back_up(&old, &backup).await;
     old.hosts.shut_down().await;
     Connection::open(&plain).and_then(|db| db.execute_batch(SEATS)).expect("valid");
-    import(&plain, &imported, "test").expect("imported");
+    import_migrated(&plain, &imported, "test", 0).expect("imported");
     for file in [backup, imported] {
         let mut cluster = begin_with(&file, with_schema(EDITED)).await;
         assert_recorded(&mut cluster, 1, EDITED, SEATS).await;

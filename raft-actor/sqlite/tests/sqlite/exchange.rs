@@ -48,7 +48,7 @@ async fn imported_database_is_migrated_replicated_and_exported_without_deleted_r
          INSERT INTO notes (rowid, text) VALUES (3, 'kept'), (5, 'firstsecret'), (8, 'laterprivate'); INSERT INTO words SELECT * FROM notes;
          ANALYZE; DELETE FROM notes WHERE rowid = 5; DELETE FROM words WHERE rowid = 2",
     );
-    import(&old, &imported, "test").expect("imported");
+    import_migrated(&old, &imported, "test", 0).expect("imported");
     assert!(contains(&imported, "laterprivate") && !contains(&imported, "firstsecret"));
 
     let build = |directory: &Path| Sqlite::open(directory, "CREATE TABLE unused (v)")?.with_migrations(MIGRATIONS);
@@ -91,7 +91,7 @@ async fn database_in_utf16_is_imported_and_loaded_by_a_new_member() {
         &old,
         "PRAGMA encoding = 'UTF-16le'; PRAGMA auto_vacuum = FULL; CREATE TABLE t (v); INSERT INTO t VALUES ('Grüße')",
     );
-    import(&old, &imported, "test").expect("imported");
+    import_migrated(&old, &imported, "test", 0).expect("imported");
     let mut cluster = begin_with(&imported, with_schema("")).await;
     cluster.must("INSERT INTO t VALUES (date('now') > '2020')").await;
     cluster.join(with_schema("")).await;
@@ -101,18 +101,20 @@ async fn database_in_utf16_is_imported_and_loaded_by_a_new_member() {
 }
 
 #[actix_rt::test]
-async fn import_skips_the_migrations_that_it_is_told_and_warns_otherwise() {
+async fn import_skips_the_migrations_that_it_is_told_and_guesses_none() {
     let scripts = ["UPDATE items SET price = price * 100", "UPDATE items SET price = price + 1"];
     let build = |directory: &Path| Sqlite::open(directory, "")?.with_migrations(scripts);
-    for (option, price) in [(None, "50001"), (Some("--migrations=1"), "501"), (Some("--migrations=2"), "500")] {
+    for (option, price) in
+        [(Some("--migrations=0"), "50001"), (Some("--migrations=1"), "501"), (Some("--migrations=2"), "500")]
+    {
         let place = tempfile::tempdir().expect("a directory");
         let [old, imported, backup, exported, again] =
             ["old", "imported", "backup", "exported", "again"].map(|name| place.path().join(name));
         write_database(&old, "CREATE TABLE items (price); INSERT INTO items VALUES (500)");
+        assert_refused(import(&old, &imported, "test"), "--migrations COUNT");
         let mut program = Command::new(env!("CARGO_BIN_EXE_raft-sqlite"));
         let output = program.args(["import", "--cluster=test"]).args([&old, &imported]).args(option).output();
-        let warning = String::from_utf8(output.expect("it starts").stderr).expect("text");
-        assert_eq!(warning.contains("--migrations COUNT"), option.is_none(), "{warning}");
+        assert!(output.expect("it starts").status.success());
 
         let mut cluster = begin_with(&imported, build).await;
         cluster.any().wait_for_version(2).await.expect("it runs");
