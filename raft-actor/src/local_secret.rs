@@ -37,7 +37,7 @@ pub enum LocalSecretError {
     NoHome,
     /// A file cannot be created or read.
     #[error(
-        "cannot keep the local secret in {path}: {source}; set XDG_CONFIG_HOME to a private directory that this user can write"
+        "cannot keep the local secret in {path}: {source}; let this user read that file, or set XDG_CONFIG_HOME to a private directory that this user can write"
     )]
     Io {
         /// The file.
@@ -112,14 +112,17 @@ impl LocalSecret {
     /// Returns what the sender of a token may do, if it is one of the two.
     ///
     /// # Errors
-    /// Those of [`open`](Self::open).
+    /// Those of [`open`](Self::open), unless the token is that of the other file.
     pub fn rights_of(&self, token: &str) -> Result<Option<LocalRights>, LocalSecretError> {
-        for rights in [LocalRights::Administer, LocalRights::Read] {
-            if is_same_token(token, &self.token(rights)?) {
-                return Ok(Some(rights));
+        let mut outcome = Ok(None);
+        for rights in [LocalRights::Read, LocalRights::Administer] {
+            match self.token(rights) {
+                Ok(known) if is_same_token(token, &known) => return Ok(Some(rights)),
+                Ok(_) => {}
+                Err(error) => outcome = Err(error),
             }
         }
-        Ok(None)
+        outcome
     }
 
     /// Returns the sentence that tells a refused client where the secret is.
@@ -206,6 +209,7 @@ mod tests {
 
         fs::write(secret.path(LocalRights::Administer), "").unwrap();
         assert!(matches!(secret.rights_of(""), Err(LocalSecretError::Spoilt { .. })));
+        assert_eq!(rights(&reader), Some(LocalRights::Read));
     }
 
     #[cfg(unix)]

@@ -25,7 +25,9 @@ impl Certificates {
     pub(super) fn load(options: &Node, http_host: &str) -> Result<Self, Failure> {
         let has_secret = options.tls.secret.is_some();
         let mode = match options.tls.tls_mode {
-            TlsMode::Require if has_secret && options.access.is_insecure => tls::TlsMode::Prefer,
+            TlsMode::Require if has_secret && options.access.is_insecure && !options.tls.has_mode => {
+                tls::TlsMode::Prefer
+            }
             TlsMode::Require => tls::TlsMode::Require,
             TlsMode::Prefer => tls::TlsMode::Prefer,
         };

@@ -198,7 +198,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// decoded path without a slash at the end. `None` lets it pass without a token.
     ///
     /// A path with `%2F`, `//` or `..` has several readings. The function then gets each of them, and the highest role counts. `HEAD`
-    /// also needs the role of `GET`.
+    /// also needs the role of `GET`, and opening a WebSocket that of `POST`.
     ///
     /// The server does not know how a handler parses a segment of the path, so do not tie a role to a number: `Path<u64>` reads both
     /// `/users/1` and `/users/01` as 1.

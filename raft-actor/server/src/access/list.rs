@@ -1,6 +1,6 @@
 //! The access list: the tokens and certificates that may use the HTTP interface.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
 use raft_transport::Role;
@@ -26,6 +26,8 @@ pub(crate) struct CredentialHolder {
 #[derive(Debug, Clone)]
 pub struct AccessList {
     entries: HashMap<Credential, CredentialHolder>,
+    /// The certificates that an earlier list of this process had, and this one has not.
+    delisted: HashSet<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -67,7 +69,25 @@ impl AccessList {
                 kept.role = kept.role.limited_to(stated.role);
             }
         }
-        Self { entries }
+        Self { entries, delisted: HashSet::new() }
+    }
+
+    /// Returns this list as the successor of `earlier`.
+    pub(super) fn after(mut self, earlier: &Self) -> Self {
+        let listed = earlier.entries.keys().filter_map(|proof| match proof {
+            Credential::Certificate(name) => Some(name),
+            Credential::Token(_) => None,
+        });
+        let is_gone = |name: &&String| !self.entries.contains_key(&Credential::Certificate((*name).clone()));
+        self.delisted = listed.chain(&earlier.delisted).filter(is_gone).cloned().collect();
+        self
+    }
+
+    /// Returns the role of a certificate on the Raft port. Without a role, it may do everything there. So one whose line was
+    /// deleted or mistyped keeps the lowest role.
+    pub(super) fn role_on_raft_port(&self, names: &[String]) -> Option<Role> {
+        let listed = self.holder_of_certificate(names).map(|holder| holder.role);
+        listed.or_else(|| names.iter().any(|name| self.delisted.contains(name)).then_some(Role::Read))
     }
 
     /// Returns the names of those whose token or certificate `newer` does not have.
@@ -110,7 +130,7 @@ impl FromStr for AccessList {
             }
             entries.insert(proof, holder);
         }
-        Ok(Self { entries })
+        Ok(Self { entries, delisted: HashSet::new() })
     }
 }
 
@@ -217,6 +237,17 @@ mod tests {
         let list = list().confirmed_by(&format!("{}\nwrong\n", lines.join("\n")));
         let role = |token: &str| list.holder_of_token(token).map(|holder| holder.role);
         assert_eq!([role("r-token"), role("w-token"), role("new")], [None, Some(Role::Read), None]);
+    }
+
+    #[test]
+    fn certificate_gains_no_rights_by_losing_its_line() {
+        let ada = ["raft:demo/client/ada".to_owned()];
+        let mistyped = list().confirmed_by("raed raft:demo/client/ada Ada").after(&list());
+        let deleted = "# nobody".parse::<AccessList>().expect("a list").after(&mistyped);
+        let again = list().after(&deleted);
+        let roles = [&mistyped, &deleted, &again].map(|list| list.role_on_raft_port(&ada));
+        assert_eq!(roles, [Some(Role::Read), Some(Role::Read), Some(Role::Administer)]);
+        assert_eq!(deleted.role_on_raft_port(&["raft:demo/client/bob".to_owned()]), None);
     }
 
     #[test]

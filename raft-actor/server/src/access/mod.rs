@@ -105,9 +105,9 @@ impl ReloadableAccessList {
         Arc::clone(&self.list.borrow())
     }
 
-    /// Returns the role that the list gives to a certificate with these names.
+    /// Returns the role that a certificate with these names has on the Raft port.
     pub(crate) fn role_of_certificate(&self, names: &[String]) -> Option<Role> {
-        self.list.borrow().holder_of_certificate(names).map(|holder| holder.role)
+        self.list.borrow().role_on_raft_port(names)
     }
 
     /// Reads the token file again whenever it changes. Run this as long as the node runs.
@@ -165,7 +165,7 @@ impl ReloadableAccessList {
     }
 
     fn replace(&self, list: AccessList) {
-        let list = Arc::new(list);
+        let list = Arc::new(list.after(&self.list()));
         let before = self.list.send_replace(Arc::clone(&list));
         let mut revoked = before.holders_missing_in(&list);
         for name in revoked.by_ref().take(LOGGED_NAMES_MAX) {

@@ -101,6 +101,7 @@ impl ValidatedConfig {
             }
             Command::Node(node) => {
                 node.host.snapshots = snapshots;
+                node.tls.has_mode = has_tls_mode;
                 node.app = matches.try_get_one(APP_ID).ok().flatten().copied();
                 let http = matches.get_raw("http").and_then(|mut values| values.next());
                 node.http_as_typed = http.map(|text| text.to_string_lossy().trim().to_owned());

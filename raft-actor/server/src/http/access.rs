@@ -55,6 +55,7 @@ pub(super) fn opens_socket(request: &HttpRequest) -> bool {
 }
 
 /// Returns the highest role that the application asks for any reading of the request. The handler of `GET` also answers `HEAD`.
+/// A WebSocket is a change, like a `POST`.
 fn highest_role(request: &HttpRequest, roles: &Roles) -> Option<Role> {
     let mut highest = None;
     let mut add = |role: Option<Role>| highest = highest.into_iter().chain(role).reduce(Role::extended_by);
@@ -62,6 +63,9 @@ fn highest_role(request: &HttpRequest, roles: &Roles) -> Option<Role> {
         add(roles(request.method().as_str(), path));
         if request.method() == Method::HEAD {
             add(roles("GET", path));
+        }
+        if opens_socket(request) {
+            add(roles("POST", path));
         }
     });
     highest
@@ -246,6 +250,14 @@ mod tests {
             "/" | "/café" | "/open" => None,
             _ => (!path.starts_with("/documents/")).then_some(Role::Read),
         }
+    }
+
+    #[test]
+    fn socket_needs_the_role_of_a_change() {
+        let public_reads = |method: &str, _: &str| (method != "GET").then_some(Role::Write);
+        let socket = TestRequest::get().uri("/chat").insert_header((UPGRADE, "websocket")).to_http_request();
+        assert_eq!(required_role(&socket, Some(&public_reads)), Some(Role::Write));
+        assert_eq!(required_role(&socket, None), Some(Role::Write));
     }
 
     #[test]

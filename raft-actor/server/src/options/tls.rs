@@ -27,6 +27,9 @@ pub(crate) struct Tls {
     /// Which connections to use, with a secret or a certificate
     #[arg(long, value_name = "MODE", default_value = "require")]
     pub(crate) tls_mode: TlsMode,
+    /// Whether `--tls-mode` was given. `--insecure` only changes its default.
+    #[arg(skip)]
+    pub(crate) has_mode: bool,
 }
 
 /// Which connections a node with a certificate uses.

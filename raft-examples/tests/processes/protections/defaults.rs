@@ -178,6 +178,12 @@ fn insecure_counts_what_it_lets_pass_and_turns_no_option_off() {
     assert_eq!(use_raft_port(&site, None), "wrote");
     drop(node);
 
+    let site = Site::new();
+    new_secret(&site, "secret");
+    let node = site.start("--secret secret --tls-mode require --insecure");
+    assert_eq!(use_raft_port(&site, None), "refused");
+    drop(node);
+
     let site = Site::with_certificates();
     site.succeed("$CTL token read ada --tokens tokens");
     let _node = site.start(&format!("{TLS} --tokens tokens --insecure"));
