@@ -56,7 +56,7 @@ if [ $# -ge 3 ]; then
   embedded="$embedded
     s|raft-kv node --|raft-kv --|
     s|path: /health/|path: $prefix/health/|
-    s|\"raft-kv-http:8101\"|\"raft-kv-http:8101$prefix\"|
+    s|--node=raft-kv-http:8101|&$prefix|
     s|^own_node=.*|&$prefix|"
 fi
 if [ $# = 4 ]; then

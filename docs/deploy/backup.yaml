@@ -6,8 +6,9 @@ metadata:
 spec:
   accessModes: [ReadWriteOnce]
   resources:
-    # Space for 15 backups, because the oldest is removed when the new one is complete.
-    requests: {storage: 50Gi}
+    # Space for 29 backups. The oldest is removed when the new one is complete, and after a restore or a new founding, the 14 of the
+    # earlier cluster stay until you delete them.
+    requests: {storage: 100Gi}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -29,13 +30,19 @@ spec:
             - name: backup
               image: raft-kv:COMMIT
               # EMBEDDED: add the prefix of the operator's routes after the port.
-              command: [raftctl, --node, "raft-kv-http:8101", --timeout, 10m, backup, /backups, --keep, "14"]
-              env:
-                - name: RAFT_TOKEN
-                  valueFrom:
-                    secretKeyRef: {name: raft-kv-backup, key: token, optional: true}
+              command:
+                - raftctl
+                - --node=raft-kv-http:8101
+                - --ca=/etc/raft-kv-backup/ca.pem
+                - --cert=/etc/raft-kv-backup/client-backup.pem
+                - --key=/etc/raft-kv-backup/client-backup.key
+                - --timeout=10m
+                - backup
+                - /backups
+                - --keep=14
               volumeMounts:
                 - {name: backups, mountPath: /backups}
+                - {name: certificate, mountPath: /etc/raft-kv-backup, readOnly: true}
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -43,3 +50,6 @@ spec:
           volumes:
             - name: backups
               persistentVolumeClaim: {claimName: raft-kv-backups}
+            # A certificate with the role backup. The mode is 0440.
+            - name: certificate
+              secret: {secretName: raft-kv-backup, defaultMode: 288}

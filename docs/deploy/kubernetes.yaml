@@ -1,4 +1,4 @@
-# A cluster of three nodes of raft-kv. docs/deploy/README.md says what to change.
+# A cluster of three nodes of raft-kv. docs/deploy/README.md says what to change, and how to create the Secret raft-kv.
 apiVersion: v1
 kind: Service
 metadata:
@@ -36,7 +36,7 @@ spec:
 #APP   ports:
 #APP     - {name: app, port: 9101}
 ---
-# Every pod that reaches the Raft port could join the cluster. Remote clients need the label raft-kv-client.
+# The secret protects the Raft port. This policy also keeps the handshakes of strangers away. Remote clients need the label raft-kv-client.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -114,10 +114,13 @@ spec:
               any=0.0.0.0; if [ -e /proc/net/if_inet6 ]; then any='[::]'; fi;
               exec raft-kv node --id $((${HOSTNAME##*-} + 1)) --cluster raft-kv --data-dir /data/node
               --listen "$any:7101" --http "$any:8101"
+              --secret /etc/raft-kv/secret
               --join raft-kv-0.raft-kv:7101,raft-kv-1.raft-kv:7101,raft-kv-2.raft-kv:7101
               --peer $((${HOSTNAME##*-} + 1))=${HOSTNAME}.raft-kv:7101 --auto
               ${ZONE:+--label zone=$ZONE}
           env:
+            # For raftctl inside the pod.
+            - {name: RAFT_SECRET_FILE, value: /etc/raft-kv/secret}
             # Kubernetes 1.35 and later copy this label from the machine to the pod. Without it, the variable is empty, and the
             # command leaves the option out, because an empty value would put all such hosts into one zone.
             - name: ZONE
@@ -129,6 +132,7 @@ spec:
 #APP             - {name: app, containerPort: 9101}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /etc/raft-kv, readOnly: true}
           # A node answers only when it has loaded its state. That may take an hour.
           # With --https, add scheme: HTTPS to each httpGet.
           # EMBEDDED: put the prefix of the operator's routes before the three paths.
@@ -152,6 +156,10 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+      volumes:
+        # A node refuses a secret that all users can read. The mode is 0440, and the group is fsGroup.
+        - name: secret
+          secret: {secretName: raft-kv, defaultMode: 288}
   volumeClaimTemplates:
     - metadata:
         name: data

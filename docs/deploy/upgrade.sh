@@ -5,7 +5,7 @@
 # evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a standby, or a pod that is not ready anyway; see
 # may_delete. It waits while the new build has a halted member; see new_build_works. It can be interrupted and run again.
 #
-#   RAFTCTL_OPTIONS            options for raftctl inside the pods, such as --token-file FILE
+#   RAFTCTL_OPTIONS            options for raftctl inside the pods, if their variable RAFT_SECRET_FILE is not enough
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
 #   UPGRADE_TIMEOUT_SECONDS    when to give up; 3600 by default
 set -eu

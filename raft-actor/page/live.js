@@ -12,7 +12,7 @@ import { readRecording } from "./recording.js";
 import { factsOf } from "./shard-facts.js";
 import { baseOf, chosenGroup, connect } from "./streams.js";
 import { createTape } from "./tape.js";
-import { createToken } from "./token.js";
+import { createToken, takeLinkedToken } from "./token.js";
 
 const LOOK_MS = 500;
 /** How often nodes are asked what people have done to them. */
@@ -40,6 +40,9 @@ export function createLive({ bar, button }, { lab, player, news }) {
   bar.append(text, choices, now);
   button.addEventListener("click", () => (shown ? toLab() : watch(home)));
   let home = homeNodes();
+  takeLinkedToken(home?.bases);
+  // A link that is pasted into the tab of its page does not load the page again.
+  addEventListener("hashchange", () => takeLinkedToken(homeNodes()?.bases));
   // What is shown in place of the lab: `{tape, says(), close()}`.
   let shown = null;
   // The file that is being read. A later one takes its place.

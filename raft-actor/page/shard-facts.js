@@ -3,6 +3,7 @@
 import { holdersOf } from "./cluster.js";
 import { shardProblems, shardWords } from "./cluster-health.js";
 import { bytes, count, duration, list, plural, serverName } from "./names.js";
+import { proxyPorts } from "./token.js";
 
 /** All that the view says about a shard, in one line. */
 export function factsOf(shard) {
@@ -45,7 +46,7 @@ export function addressOf(shard, { view, is_from_home }) {
   const is_held_here = holdersOf(shard).includes(view.node_id) && (has({ id: view.node_id }) || !other);
   const may_read = view.hosts.some((host) => pageOfHost(host)?.startsWith(`${location.origin}/`));
   const is_named = /[#&]nodes=/.test(location.hash);
-  if (is_from_home && (is_held_here || (other && (may_read || is_named)))) return pageOf(shard.group);
+  if (is_from_home && (is_held_here || (other && (may_read || is_named || proxyPorts)))) return pageOf(shard.group);
   return other ? `${other}?group=${shard.group}` : null;
 }
 

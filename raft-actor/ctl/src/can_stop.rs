@@ -27,7 +27,7 @@ fn complete(node: &NodeClient, id: u64, shared: Received<CanStopAnswer>) -> Resu
     let why = match url.as_ref().map(|url| (url, node.at(url, node.time_left()).and_then(|own| ask(&own, id)))) {
         None => "its HTTP address is unknown".to_owned(),
         Some((url, Ok(own))) if own.http.is_some() => format!("another node answers at {url}"),
-        Some((_, answer @ (Ok(_) | Err(Failure::Refused { .. })))) => return answer,
+        Some((_, answer @ (Ok(_) | Err(Failure::Refused { .. } | Failure::Unencrypted { .. })))) => return answer,
         Some((url, Err(_))) => format!("it does not answer at {url}"),
     };
     let detail = format!("cannot check the groups that only node {id} has, because {why}. Ask it with --node");

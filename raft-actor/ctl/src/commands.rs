@@ -2,13 +2,14 @@
 
 use std::io::ErrorKind;
 
+use super::connection::is_on_this_machine;
 use super::credentials::Credentials;
 use super::errors::Failure;
 use super::node_client::NodeClient;
 use super::options::{Command, RaftCtl};
 use super::printer::Printer;
 use super::{
-    backup, can_stop, cert, entities, export, groups, init, inspect, jobs, log_level, membership, messages,
+    backup, can_stop, cert, entities, export, groups, init, inspect, jobs, log_level, membership, messages, page,
     record_events, recover, repair, restore, shards, token, watch_events,
 };
 
@@ -34,7 +35,9 @@ impl RaftCtl {
             Command::Snapshot => groups::snapshot(&node()?, out),
             Command::Watch { only } => watch_events::watch(&node()?, out, only),
             Command::Record(options) => record_events::record(node()?, out, options),
-            Command::Cert(options) => cert::create(options, out),
+            Command::Page => page::serve(&node()?, out),
+            Command::Secret => cert::print_secret(out),
+            Command::Cert(options) => cert::create(options, self.credentials.secret.as_deref(), out),
             Command::Backup(options) => backup::backup(&node()?, out, options),
             Command::Restore(options) => match &options.data_dir {
                 Some(data_dir) => restore::restore(out, options, data_dir),
@@ -66,7 +69,9 @@ impl RaftCtl {
     }
 }
 
-fn connect(RaftCtl { node, timeout, token_file, ca, cert, key, .. }: &RaftCtl) -> Result<NodeClient, Failure> {
-    let credentials = Credentials::read(token_file.as_deref(), ca.as_deref(), [cert.as_deref(), key.as_deref()])?;
+fn connect(RaftCtl { node, timeout, credentials, .. }: &RaftCtl) -> Result<NodeClient, Failure> {
+    let credentials = Credentials::read(credentials)?;
+    // A cluster elsewhere may name a loopback address, and must not get at a cluster on this machine in that way.
+    let credentials = if is_on_this_machine(node) { credentials.or_local_secret() } else { credentials };
     NodeClient::new(node, *timeout, credentials)
 }

@@ -1,61 +1,127 @@
-//! The token and the certificates with which `raftctl` reaches nodes that restrict access.
+//! The secret, the certificates and the token with which `raftctl` reaches the nodes.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
+use raft_actor::internal::local_secret::{LocalRights, LocalSecret};
 use ureq::config::ConfigBuilder;
 use ureq::http::HeaderValue;
-use ureq::http::header::AUTHORIZATION;
-use ureq::http::request::Builder;
 use ureq::typestate::AgentScope;
 
 use super::errors::Failure;
 
 /// The environment variable that holds the access token if no token file is given.
-const VARIABLE: &str = "RAFT_TOKEN";
+const TOKEN_VARIABLE: &str = "RAFT_TOKEN";
+/// The environment variable that names the file of the secret if no option names a secret or a certificate.
+const SECRET_VARIABLE: &str = "RAFT_SECRET_FILE";
 
-/// The token and the TLS settings for requests to a node.
+/// The options that say who asks.
+#[derive(Debug, Default, Args)]
+pub(crate) struct CredentialOptions {
+    /// File with the secret of the cluster, if the nodes run with --secret. All requests then use TLS. Without it, the variable
+    /// RAFT_SECRET_FILE counts, except for raftctl cert
+    #[arg(long, global = true, value_name = "FILE", conflicts_with_all = ["ca", "cert"])]
+    pub(crate) secret: Option<PathBuf>,
+    /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The CA of the nodes, if their certificates are no public ones. All requests then use TLS. raftctl cert takes its CA
+    /// from --dir or --secret
+    #[arg(long, global = true, value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// A certificate to show to the nodes, in place of the secret or a token. Needs --key
+    #[arg(long, global = true, value_name = "FILE", requires = "key")]
+    cert: Option<PathBuf>,
+    /// Private key for --cert
+    #[arg(long, global = true, value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+    /// Use plain HTTP with nodes that speak no TLS, as while a running cluster gets a secret. The network can then read and change
+    /// the requests, with their token
+    #[arg(long = "insecure", global = true)]
+    is_insecure: bool,
+}
+
+/// Who must have issued the certificates of the nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Issuer {
+    /// A public CA.
+    #[default]
+    Public,
+    /// The CA of `--ca`, which may be that of a secret.
+    NamedCa,
+    /// The secret.
+    Secret,
+}
+
+/// The tokens and the TLS settings for requests to the nodes of a cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Credentials {
     /// The group that all requests are for, also those to other nodes.
     pub(super) group: Option<u64>,
-    /// The value of the `Authorization` header, which contains the token.
-    token: Option<HeaderValue>,
-    /// Whether requests must be encrypted.
-    pub(super) needs_https: bool,
-    /// The CA that must have issued the nodes' certificates, and the client certificate of `raftctl`.
+    /// The `Authorization` header with the token that the user has given.
+    pub(super) token: Option<HeaderValue>,
+    /// The same with the local secret, or why that cannot be read. It is only for nodes on this machine.
+    pub(super) local_token: Option<Result<HeaderValue, String>>,
+    /// Whether requests use TLS, whatever the URL of their node says.
+    pub(super) uses_tls: bool,
+    pub(super) issuer: Issuer,
+    pub(super) is_insecure: bool,
+    pub(super) has_certificate: bool,
+    /// The CAs to trust, and the client certificate of `raftctl`.
     #[cfg(feature = "tls")]
     tls: Option<ureq::tls::TlsConfig>,
 }
 
 impl Credentials {
-    /// Reads the token and the certificates that the command line or the environment gives.
-    pub(super) fn read(
-        token_file: Option<&Path>,
-        ca: Option<&Path>,
-        cert_and_key: [Option<&Path>; 2],
-    ) -> Result<Self, Failure> {
-        let token = match token_file {
-            Some(path) => {
-                let place = path.display().to_string();
-                let text = raft_actor_server::internal::read_text_file(path);
-                let text =
-                    text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
-                Some(authorization_header(&place, &text)?)
-            }
-            None => match env::var(VARIABLE) {
-                Ok(text) if !text.is_empty() => Some(authorization_header(VARIABLE, &text)?),
-                Ok(_) | Err(_) => None,
-            },
+    /// Reads the files that the command line or the environment names.
+    pub(super) fn read(options: &CredentialOptions) -> Result<Self, Failure> {
+        let CredentialOptions { ca, cert, key, is_insecure, .. } = options;
+        let has_tls_files = ca.is_some() || cert.is_some();
+        let of_variable = env::var_os(SECRET_VARIABLE).filter(|path| !path.is_empty() && !has_tls_files);
+        let secret = options.secret.clone().or(of_variable.map(PathBuf::from));
+        let uses_tls = has_tls_files || secret.is_some();
+        #[cfg(not(feature = "tls"))]
+        if uses_tls || key.is_some() {
+            return Err(Failure::NoTls);
+        }
+        let token = match (&options.token_file, env::var(TOKEN_VARIABLE)) {
+            (Some(path), _) => Some(read_token(path)?),
+            // A node judges a token before a certificate, so a forgotten variable would hide the secret.
+            (None, _) if secret.is_some() && !is_insecure => None,
+            (None, Ok(text)) if !text.is_empty() => Some(authorization_header(TOKEN_VARIABLE, &text)?),
+            (None, Ok(_) | Err(_)) => None,
         };
-        let needs_https = ca.is_some() || cert_and_key[0].is_some();
+        let issuer = match (&secret, ca) {
+            (Some(_), _) => Issuer::Secret,
+            (None, Some(_)) => Issuer::NamedCa,
+            (None, None) => Issuer::Public,
+        };
         Ok(Self {
             group: None,
             token,
-            needs_https,
+            local_token: None,
+            uses_tls,
+            issuer,
+            is_insecure: *is_insecure,
+            has_certificate: secret.is_some() || cert.is_some(),
             #[cfg(feature = "tls")]
-            tls: needs_https.then(|| tls_config(ca, cert_and_key)).transpose()?,
+            tls: match &secret {
+                Some(path) => Some(tls_of_secret(path)?),
+                None => uses_tls.then(|| tls_of_files(ca.as_deref(), [cert.as_deref(), key.as_deref()])).transpose()?,
+            },
         })
+    }
+
+    /// Adds the local secret, unless a credential of the user reaches all nodes. An error counts only when a node asks for a token.
+    pub(super) fn or_local_secret(mut self) -> Self {
+        if self.token.is_none() && (!self.has_certificate || self.is_insecure) {
+            let token = LocalSecret::open().and_then(|secret| secret.token(LocalRights::Administer));
+            let header =
+                |token: String| authorization_header("the local secret", &token).map_err(|error| error.to_string());
+            self.local_token = Some(token.map_err(|error| error.to_string()).and_then(header));
+        }
+        self
     }
 
     /// Adds the certificates to the settings of a client.
@@ -64,20 +130,27 @@ impl Credentials {
         let config = config.tls_config(self.tls.clone().unwrap_or_else(|| tls_builder().build()));
         config
     }
+}
 
-    /// Returns the credentials for other nodes that the one at `url` names. A token that goes there encrypted does so to
-    /// all of them.
-    pub(super) fn for_others_of(&self, url: &str) -> Self {
-        Self { needs_https: self.needs_https || (self.token.is_some() && url.starts_with("https:")), ..self.clone() }
-    }
+/// Issues an administrator's certificate, whose key never leaves this process. The nodes log the user's name with each change.
+#[cfg(feature = "tls")]
+fn tls_of_secret(path: &Path) -> Result<ureq::tls::TlsConfig, Failure> {
+    use raft_transport::Role;
+    use raft_transport::tls::{CertificateName, Secret};
+    use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, parse_pem};
 
-    /// Adds the token to a request.
-    pub(super) fn authorize(&self, request: Builder) -> Builder {
-        match &self.token {
-            Some(token) => request.header(AUTHORIZATION, token),
-            None => request,
-        }
-    }
+    let secret = Secret::from_file(path).map_err(Failure::TlsFile)?;
+    let user = ["SUDO_USER", "USER"].into_iter().filter_map(|name| env::var(name).ok()).find(|user| !user.is_empty());
+    let name = CertificateName::client_of_any_cluster(user.as_deref().unwrap_or("raftctl")).with_role(Role::Administer);
+    let own = secret.issue(&name, &[], None).map_err(Failure::TlsFile)?;
+    let certificates = |text: &str| -> Vec<Certificate<'static>> {
+        let certificate = |item| if let Ok(PemItem::Certificate(found)) = item { Some(found) } else { None };
+        parse_pem(text.as_bytes()).filter_map(certificate).collect()
+    };
+    let cas = certificates(&secret.ca_certificates(None).map_err(Failure::TlsFile)?);
+    let key = PrivateKey::from_pem(own.key.as_bytes()).expect("the key was just written in this format");
+    let own = ClientCert::new_with_certs(&certificates(&own.certificate), key);
+    Ok(tls_builder().root_certs(RootCerts::new_with_certs(&cas)).client_cert(Some(own)).build())
 }
 
 /// Returns TLS settings with the algorithms that the program has installed, or else those of the nodes. They trust the public CAs.
@@ -95,7 +168,7 @@ fn tls_builder() -> ureq::tls::TlsConfigBuilder {
 }
 
 #[cfg(feature = "tls")]
-fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ureq::tls::TlsConfig, Failure> {
+fn tls_of_files(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ureq::tls::TlsConfig, Failure> {
     use raft_transport::tls::PemFile;
     use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts};
 
@@ -118,6 +191,13 @@ fn tls_config(ca: Option<&Path>, cert_and_key: [Option<&Path>; 2]) -> Result<ure
         config = config.client_cert(Some(ClientCert::new_with_certs(&certificates(&certificate)?, key)));
     }
     Ok(config.build())
+}
+
+fn read_token(path: &Path) -> Result<HeaderValue, Failure> {
+    let place = path.display().to_string();
+    let text = raft_actor_server::internal::read_text_file(path);
+    let text = text.map_err(|error| Failure::BadToken { place: place.clone(), reason: error.to_string() })?;
+    authorization_header(&place, &text)
 }
 
 /// Returns the header with the token in this text. Editors add a new line at the end.

@@ -37,13 +37,19 @@ pub(crate) enum Failure {
         /// The cause, and what to do.
         reason: String,
     },
-    /// The options ask for encryption, and the address of the node does not.
-    #[error("{url} would not be encrypted, so nothing was sent; write https://, or leave out --ca and --cert")]
+    /// A credential would cross a network in clear text.
+    #[error(
+        "the credential would travel to {host} in clear text, so nothing was sent. Use TLS, with https://, --ca FILE or \
+         --secret FILE. On a network that you trust, add --insecure"
+    )]
     Unencrypted {
-        /// The address of the node.
-        url: String,
+        /// The host of the node.
+        host: String,
     },
-    /// The file of `--ca`, `--cert` or `--key` cannot be used.
+    /// The proxy for the page cannot listen.
+    #[error("cannot serve the page on 127.0.0.1: {0}")]
+    PageProxy(io::Error),
+    /// The file of `--secret`, `--ca`, `--cert` or `--key` cannot be used.
     #[cfg(feature = "tls")]
     #[error(transparent)]
     TlsFile(raft_transport::tls::TlsError),
@@ -147,7 +153,7 @@ pub(crate) enum Failure {
     },
     /// There is no CA that could issue a certificate.
     #[error(
-        "cannot read the key of the CA, {path}: {source}. Create the CA first (raftctl cert ca), or name its --dir"
+        "cannot read the key of the CA, {path}: {source}. Create the CA first (raftctl cert ca), or name its --dir, or the cluster's --secret"
     )]
     NoCa {
         /// Path of the CA's private key, which cannot be read.
@@ -169,9 +175,12 @@ pub(crate) enum Failure {
         "{0}. If another tool has created the CA, create the certificates with that tool, too; docs/operate/SECURITY.md says how"
     )]
     Certificate(raft_transport::tls::TlsError),
-    /// A key or certificate cannot be created.
-    #[error("cannot create the certificate: {0}")]
-    Unissued(String),
+    /// The directory for a new certificate has the CAs of something else than the secret.
+    #[error("{path} does not have the CAs of this secret; choose another directory for the new files")]
+    OtherCas {
+        /// Path of the file with the CAs.
+        path: PathBuf,
+    },
     /// This program was built without TLS.
     #[error("this program was built without TLS; install it with --features tls")]
     #[cfg(not(feature = "tls"))]
@@ -384,8 +393,8 @@ fn refusal_advice(error: &str) -> &'static str {
              upgrade through 0.1.6)"
         }
         ErrorCode::Timeout => " (--timeout gives it longer)",
-        ErrorCode::TokenMissing | ErrorCode::TokenUnknown | ErrorCode::RoleMissing => {
-            " (raftctl takes it from --token-file FILE, or from the variable RAFT_TOKEN)"
+        ErrorCode::TokenMissing | ErrorCode::TokenUnknown => {
+            " (raftctl takes a token from --token-file FILE, or from the variable RAFT_TOKEN)"
         }
         ErrorCode::MajorityAtRisk => {
             " (raftctl members shows the voters; in a single group, add and remove take --force)"

@@ -2,10 +2,11 @@
 //! The library has only the function [`main`], and all its modules are private:
 //!
 //! - `options` defines the command line, and `commands` calls the module of each command.
-//! - `node_client` sends requests to a node, with the `credentials`. Requests and answers have the types of
+//! - `node_client` sends requests to a node, by a `connection` with the `credentials`. Requests and answers have the types of
 //!   [`raft_actor::web::bodies`], [`raft_actor_server::http::bodies`] and `reports`. Any other answer is a failure.
 //! - `members` computes the next membership from the present one, and `membership` changes it.
 //! - `shards` and `entity_backup` act on a whole cluster of entities.
+//! - `page` serves the status page, as a proxy that adds the credentials.
 //! - `export` prints the state in a backup as JSON.
 //! - `inspect` and `recover` work on the data directory of a stopped node. `cert` and `token` need no node either.
 //! - `tables` and `shard_table` format results for people. With `--json`, the `printer` prints the node's answers as they
@@ -24,6 +25,7 @@ mod can_stop;
 #[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only a build with TLS issues certificates"))]
 mod cert;
 mod commands;
+mod connection;
 mod credentials;
 mod entities;
 mod entity_backup;
@@ -41,6 +43,7 @@ mod messages;
 mod new_cluster_commands;
 mod node_client;
 mod options;
+mod page;
 mod printer;
 mod progress;
 mod received;

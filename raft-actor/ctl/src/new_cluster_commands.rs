@@ -76,7 +76,7 @@ impl NewClusterPlan<'_> {
             text.push_str(&format!("\nThe addresses after {guessed} are guesses.\n{COPY_ADVICE}"));
         } else {
             text.push_str(&format!(
-                "\nAdd your other options, such as those for TLS. The addresses after {guessed} are guesses.\n\
+                "\nAdd your other options, such as --secret. The addresses after {guessed} are guesses.\n\
                  Do not start nodes with their old directories: a majority of them would continue the old cluster.",
             ));
         }

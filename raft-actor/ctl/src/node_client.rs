@@ -1,16 +1,15 @@
 //! Sends requests to a node.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use raft_actor::internal::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use ureq::Agent;
-use ureq::http::{Method, Request, Response, Uri};
+use ureq::http::{Method, Response};
 
+use super::connection::Connection;
 use super::credentials::Credentials;
 use super::errors::{Failure, explain_missing_route, refused};
 use super::received::Received;
@@ -19,7 +18,6 @@ use super::reports::Status;
 /// How long to wait for the answer after a request's timeout has passed. The node also knows the timeout, and then
 /// answers with an error.
 const ANSWER_MARGIN: Duration = Duration::from_secs(5);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a leader, for commands that also work without one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for the leader's answer to a question. This is enough for an election and for asking all members.
@@ -45,27 +43,14 @@ struct Refusal {
 /// The node that gets the requests of a command, and the time when the command has to end.
 #[derive(Clone)]
 pub(super) struct NodeClient {
-    agent: Agent,
-    url: String,
+    connection: Connection,
     give_up_at: Instant,
     reach: Credentials,
 }
 
 impl NodeClient {
     pub(super) fn new(url: &str, timeout: Duration, reach: Credentials) -> Result<Self, Failure> {
-        let with_scheme =
-            if reach.needs_https && !url.contains("://") { &format!("https://{}", url.trim()) } else { url };
-        let (url, host) = base_url(with_scheme).ok_or_else(|| Failure::BadNode { url: url.to_owned() })?;
-        if reach.needs_https && !url.starts_with("https:") {
-            return Err(Failure::Unencrypted { url });
-        }
-        let mut config = Agent::config_builder().http_status_as_error(false).timeout_connect(Some(CONNECT_TIMEOUT));
-        if is_loopback(&host) {
-            // With HTTP_PROXY, the request would go to another machine, where the loopback address means that machine.
-            config = config.proxy(None);
-        }
-        let config = reach.configure_tls(config);
-        Ok(Self { agent: config.build().new_agent(), url, give_up_at: Instant::now() + timeout, reach })
+        Ok(Self { connection: Connection::new(url, &reach)?, give_up_at: Instant::now() + timeout, reach })
     }
 
     pub(super) fn for_group(mut self, group: Option<u64>) -> Self {
@@ -83,10 +68,10 @@ impl NodeClient {
         self.reach.group
     }
 
-    fn url_of(&self, path: &str) -> String {
+    fn with_group(&self, path: &str) -> String {
         let group = if is_route_of_server(path) { None } else { self.reach.group };
         let group = group.map(|group| format!("{}group={group}", if path.contains('?') { '&' } else { '?' }));
-        format!("{}{path}{}", self.url, group.unwrap_or_default())
+        format!("{path}{}", group.unwrap_or_default())
     }
 
     /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
@@ -169,7 +154,7 @@ impl NodeClient {
     /// Fails unless the body has the type of the answer, because a wrong `--node` may lead to a service that says yes to everything.
     fn parse_response<T: DeserializeOwned>(&self, mut response: Response<ureq::Body>) -> Result<Received<T>, Failure> {
         let status = response.status();
-        let text = response.body_mut().read_to_string().map_err(|error| self.connection_error(error))?;
+        let text = response.body_mut().read_to_string().map_err(|error| self.connection.failure(error))?;
         match serde_json::from_str(&text) {
             Ok(answer) if status.is_success() => Ok(answer),
             Err(error) if status.is_success() && error.is_data() => {
@@ -183,8 +168,17 @@ impl NodeClient {
     /// node.
     fn error_from_response(&self, status: u16, text: String) -> Failure {
         match serde_json::from_str(&text) {
-            Ok(Refusal { error, detail }) => Failure::Refused { error, detail },
-            Err(_) => Failure::NoNode { url: self.url.clone(), status, text },
+            Ok(Refusal { error, detail }) => match &self.reach.local_token {
+                Some(Err(reason)) if status == 401 => {
+                    Failure::Refused { error, detail: format!("{detail}; raftctl {reason}") }
+                }
+                Some(Ok(_)) if error == ErrorCode::TokenUnknown.name() => {
+                    let own = "this route needs a credential, and raftctl has sent only the local secret of its user";
+                    Failure::Refused { error, detail: format!("{own}: {detail}") }
+                }
+                Some(_) | None => Failure::Refused { error, detail },
+            },
+            Err(_) => Failure::NoNode { url: self.url().to_owned(), status, text },
         }
     }
 
@@ -205,11 +199,11 @@ impl NodeClient {
             BackupKind::PossiblyOld => "/raft/backup?consistency=stale&",
             BackupKind::Salvaged => "/raft/backup/salvage?",
         };
-        let request = Request::get(self.url_of(&format!("{route}{}", self.timeout_ms())));
-        let request = self.reach.authorize(request).header("Raft-Backup-Format", "2").body(());
-        let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
-        let request = self.agent.configure_request(request).timeout_recv_response(patience).build();
-        let response = self.agent.run(request).map_err(|error| self.connection_error(error))?;
+        let path = self.with_group(&format!("{route}{}", self.timeout_ms()));
+        let response = self.connection.send(&Method::GET, &path, |agent, request| {
+            let request = request.header("Raft-Backup-Format", "2").body(())?;
+            agent.run(agent.configure_request(request).timeout_recv_response(patience).build())
+        })?;
         let body = self.stream_of(response)?;
         Ok((body.content_length(), body.into_reader()))
     }
@@ -228,10 +222,10 @@ impl NodeClient {
 
     /// Sends a `POST` with a body of any length. The timeout holds for each step of the node, and not for the whole request.
     pub(super) fn upload<T: DeserializeOwned>(&self, path: &str, body: &mut dyn Read) -> Result<Received<T>, Failure> {
-        let request = Request::post(self.url_of(&format!("{path}?{}", self.timeout_ms())));
-        let request = self.reach.authorize(request).body(ureq::SendBody::from_reader(body));
-        let request = request.map_err(|_| Failure::BadNode { url: self.url.clone() })?;
-        self.parse_response(self.agent.run(request).map_err(|error| self.connection_error(error))?)
+        let path = self.with_group(&format!("{path}?{}", self.timeout_ms()));
+        self.parse_response(self.connection.send(&Method::POST, &path, |agent, request| {
+            agent.run(request.body(ureq::SendBody::from_reader(&mut *body))?)
+        })?)
     }
 
     /// Returns a client of this or another node of the cluster, with the same credentials.
@@ -269,7 +263,7 @@ impl NodeClient {
     }
 
     pub(super) fn url(&self) -> &str {
-        &self.url
+        self.connection.url()
     }
 
     fn send(
@@ -279,19 +273,9 @@ impl NodeClient {
         body: &str,
         timeout: Option<Duration>,
     ) -> Result<Response<ureq::Body>, Failure> {
-        let request = Request::builder().method(method).uri(self.url_of(path));
-        let request = self.reach.authorize(request);
-        let request = request.body(body.to_owned()).map_err(|_| Failure::BadNode { url: self.url.clone() })?;
-        let request = self.agent.configure_request(request).timeout_global(timeout).build();
-        self.agent.run(request).map_err(|error| self.connection_error(error))
-    }
-
-    fn connection_error(&self, error: ureq::Error) -> Failure {
-        let url = self.url.clone();
-        match scheme_or_certificate_problem(&url, &error) {
-            Some(reason) => Failure::Tls { url, reason },
-            None => Failure::Unreachable { url, source: Box::new(error) },
-        }
+        self.connection.send(&method, &self.with_group(path), |agent, request| {
+            agent.run(agent.configure_request(request.body(body.to_owned())?).timeout_global(timeout).build())
+        })
     }
 }
 
@@ -300,95 +284,9 @@ fn is_route_of_server(path: &str) -> bool {
     path.starts_with("/raft/init") || path.starts_with("/raft/log-level")
 }
 
-/// Returns the cause and what to do, if the node runs and a request has failed because of TLS.
-fn scheme_or_certificate_problem(url: &str, error: &ureq::Error) -> Option<String> {
-    #[cfg(feature = "tls")]
-    if let ureq::Error::Io(error) = error
-        && let Some(error) = error.get_ref().and_then(|error| error.downcast_ref())
-    {
-        use raft_transport::tls::rustls::{AlertDescription, CertificateError, Error};
-        let advice = match error {
-            Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-                "Name the CA of the node, or of a proxy in front of it, with --ca FILE"
-            }
-            Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
-                "Ask the node by a name in its certificate, or give it a new one: raftctl cert node --host NAME"
-            }
-            Error::AlertReceived(AlertDescription::CertificateRequired) => {
-                "Is this the HTTP port of the node (--http), and not its Raft port (--listen)? If so, a proxy in front \
-                 of it wants --cert FILE and --key FILE"
-            }
-            Error::InvalidMessage(_) => "If the node runs without --https, write http:// and leave out --ca",
-            _ => "docs/operate/SECURITY.md says more",
-        };
-        return Some(format!("{}. {advice}", raft_transport::tls::describe_error(error)));
-    }
-    let is_garbled = url.starts_with("http:") && matches!(error, ureq::Error::Protocol(_));
-    is_garbled
-        .then(|| "what it sends is not HTTP. If the node runs with --https, write https://, with --ca FILE".to_owned())
-}
-
-/// Returns the address of a node as `http://HOST:PORT` or `https://HOST:PORT` with the scope of its routes, and its host. People omit
-/// `http://`, or copy a slash at the end.
-fn base_url(text: &str) -> Option<(String, String)> {
-    let text = text.trim();
-    let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
-    let uri: Uri = url.trim_end_matches('/').parse().ok()?;
-    let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
-    let scope = uri.path().trim_end_matches('/');
-    // People also copy the URL of the page, or of a route.
-    let scope = scope.strip_suffix("/raft-page").unwrap_or(scope);
-    let is_base = !scope.ends_with("/raft/status") && uri.query().is_none();
-    if !is_base {
-        return None;
-    }
-    let authority = uri.authority()?;
-    let host = authority.host().trim_matches(['[', ']']).to_lowercase();
-    (!host.is_empty()).then(|| (format!("{scheme}://{authority}{scope}"), host))
-}
-
-/// Returns whether the host is this machine. People copy `0.0.0.0` from the output of a node.
-fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host.ends_with(".localhost")
-        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn node_url_accepts_no_scheme_and_trailing_slash() {
-        for text in ["http://localhost:8101", "localhost:8101", "http://localhost:8101/", " HTTP://localhost:8101"] {
-            assert_eq!(base_url(text), Some(("http://localhost:8101".to_owned(), "localhost".to_owned())), "{text}");
-        }
-        assert_eq!(base_url("[::1]:8101"), Some(("http://[::1]:8101".to_owned(), "::1".to_owned())));
-        assert_eq!(base_url("https://db-1:8101/"), Some(("https://db-1:8101".to_owned(), "db-1".to_owned())));
-        for text in ["db:1/my/admin", "http://db:1/my/admin/", "http://db:1/my/admin/raft-page"] {
-            assert_eq!(base_url(text), Some(("http://db:1/my/admin".to_owned(), "db".to_owned())), "{text}");
-        }
-        for text in ["ftp://localhost:8101", "http://localhost:8101/raft/status", "", "http://", "a b", "::1:8101"] {
-            assert_eq!(base_url(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn local_requests_bypass_proxy() {
-        for host in ["localhost", "127.0.0.1", "127.1.2.3", "::1"] {
-            assert!(is_loopback(host), "{host}");
-        }
-        assert!(!is_loopback("10.0.0.1") && !is_loopback("db-1.local"));
-        let has_proxy = |url| {
-            NodeClient::new(url, Duration::ZERO, Credentials::default())
-                .expect("a node")
-                .agent
-                .config()
-                .proxy()
-                .is_some()
-        };
-        assert!(!has_proxy("localhost:8101"));
-    }
 
     /// A command may send several requests. If each had the whole timeout, the command could take three times as long
     /// as the user allowed.

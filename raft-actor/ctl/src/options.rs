@@ -1,6 +1,5 @@
 //! The command line of `raftctl`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::error::ErrorKind;
@@ -8,6 +7,7 @@ use clap::parser::ValueSource;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use raft_actor_server::internal::{Peer, with_path_parsers};
 
+use super::credentials::CredentialOptions;
 use super::{
     backup, cert, entities, export, inspect, jobs, log_level, messages, record_events, recover, repair, restore,
     shards, token,
@@ -35,19 +35,8 @@ pub(crate) struct RaftCtl {
     /// first receives the whole state. For backup and export, it limits the wait for the first byte
     #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     pub(crate) timeout: Duration,
-    /// File with the token that the nodes ask for, if they run with --tokens. Without it, the variable RAFT_TOKEN counts
-    #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) token_file: Option<PathBuf>,
-    /// The CA of the nodes, if they serve HTTPS with a certificate that is not a public one. With it, --node means
-    /// https://. raftctl cert takes its CA from --dir
-    #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) ca: Option<PathBuf>,
-    /// A certificate to show to nodes that serve HTTPS, in place of a token. Needs --key
-    #[arg(long, global = true, value_name = "FILE", requires = "key")]
-    pub(crate) cert: Option<PathBuf>,
-    /// Private key for --cert
-    #[arg(long, global = true, value_name = "FILE", requires = "cert")]
-    pub(crate) key: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialOptions,
     /// The Raft group to act on, if the node has several
     #[arg(long, global = true, value_name = "N")]
     pub(crate) group: Option<u64>,
@@ -81,10 +70,7 @@ impl RaftCtl {
     /// Returns whether the command needs a program that was built with TLS.
     #[cfg(not(feature = "tls"))]
     pub(crate) fn needs_tls(&self) -> bool {
-        matches!(self.command, Command::Cert(_))
-            || self.ca.is_some()
-            || self.cert.is_some()
-            || self.node.trim().starts_with("https://")
+        self.node.trim().starts_with("https://")
     }
 }
 
@@ -94,9 +80,17 @@ Example, a fourth node for the cluster of raft-kv dev:
   raftctl --node http://127.0.0.1:8101 add 4=127.0.0.1:7104    # from another terminal
   raftctl members
   raftctl watch --only role_changed --only configuration_changed
-  raftctl record incident.jsonl                                # the page at http://127.0.0.1:8101 plays it
+  raftctl page                                                 # prints a link that opens the status page
+  raftctl record incident.jsonl                                # the page plays it
   raftctl backup monday.backup                                 # raftctl restore begins a new cluster with it
 The exit code is 0 only if the command succeeded.";
+
+const SECRET_EXAMPLE: &str = "\
+Example:
+  raftctl secret > shop.secret                    # only you can read the new file; copy it to all nodes
+  raft-kv node .. --secret shop.secret
+  raftctl --node db-1:8101 --secret shop.secret members
+docs/operate/SECURITY.md says how to rotate it, and how a running cluster gets one.";
 
 const TOKEN_EXAMPLE: &str = "\
 Example:
@@ -149,7 +143,12 @@ pub(crate) enum Command {
     },
     /// Saves the events of all nodes to a file, until you press Ctrl-C. The page at / of each node opens it
     Record(record_events::RecordOptions),
-    /// Creates certificates for TLS between the nodes. It asks no node
+    /// Prints a link that opens the status page in a browser on this machine. The link works until you press Ctrl-C
+    Page,
+    /// Makes a secret for a cluster, and prints it. Its holder can be any node, and may do everything
+    #[command(after_help = SECRET_EXAMPLE)]
+    Secret,
+    /// Creates certificates, from the secret of a cluster or from a CA. It asks no node
     Cert(cert::CertOptions),
     /// Saves the state of the cluster to a file, while the cluster serves
     Backup(backup::BackupOptions),

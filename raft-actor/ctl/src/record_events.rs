@@ -77,8 +77,8 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     let (sender, heard) = sync_channel(WAITING_MAX);
     let status = node.status()?;
     let reach = node.credentials().clone();
-    let of_others = reach.for_others_of(node.url());
-    let mut nodes = RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: of_others };
+    let mut nodes =
+        RecordedNodes { known: BTreeSet::new(), heard: BTreeSet::new(), sender, options, reach: reach.clone() };
     nodes.start_listener(status.node_id, status.cluster.clone(), node);
     for url in &options.also {
         let node = NodeClient::new(url, RECONNECT_DELAY, reach.clone())?;
@@ -148,8 +148,12 @@ impl RecordedNodes<'_> {
     /// Starts recording the events of the nodes whose HTTP addresses this status lists.
     fn discover_nodes(&mut self, status: &Status) {
         for (id, url) in status.http.iter().flatten() {
-            if let Ok(node) = NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()) {
-                self.start_listener(*id, status.cluster.clone(), node);
+            if self.known.contains(id) {
+                continue;
+            }
+            match NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()) {
+                Ok(node) => self.start_listener(*id, status.cluster.clone(), node),
+                Err(failure) => _ = writeln!(std::io::stderr(), "raftctl: node {id} is not recorded: {failure}"),
             }
         }
     }

@@ -15,8 +15,8 @@ use super::printer::Printer;
 /// Options of `raftctl token`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TokenOptions {
-    /// What the holder may do: read, write or administer. Each includes the ones before it. Roles count on
-    /// HTTP only: on the Raft port, every certificate of the CA may read and write
+    /// What the holder may do on HTTP: read; backup, which is to read and to download backups; write, which is to read and to
+    /// change the data; or administer, which is everything
     pub(crate) role: Role,
     /// Name of the holder, for the log of the nodes
     pub(crate) name: String,
@@ -36,7 +36,7 @@ pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure
 
 /// Makes a token, and adds its hash to the file.
 fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Result<String, Failure> {
-    let token: String = rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
+    let token = raft_actor::internal::local_secret::new_token();
     let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
     let present = match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),

@@ -177,6 +177,12 @@ impl PageOptions {
     }
 }
 
+/// Returns the page for `raftctl page`, which sends all requests for the nodes through these ports on loopback.
+pub fn page_behind_proxy(ports: &[u16]) -> String {
+    let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join(",");
+    PAGE.replacen(HEAD, &format!("{HEAD}\n<meta name=\"raft-node\" content=\"raft/\" data-proxy-ports=\"{ports}\">"), 1)
+}
+
 async fn serve(request: HttpRequest) -> HttpResponse {
     let defaults = PageOptions::default();
     let options = request.app_data::<PageOptions>().unwrap_or(&defaults);

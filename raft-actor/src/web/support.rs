@@ -10,6 +10,7 @@ pub use super::access::is_from_loopback;
 pub use super::groups::describe_group;
 pub use super::health::membership_fault;
 pub use super::membership::MembershipChange;
+pub use super::page::page_behind_proxy;
 pub use super::request_checks::retry_header;
 pub use super::route_table::{AdminRoute, Answer, Methods, add_route};
 pub use super::snapshot::with_reason;

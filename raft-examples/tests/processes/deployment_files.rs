@@ -11,6 +11,7 @@ use raft_test_clusters::{Client, ProcessCluster, Program, eventually, spawn};
 use tempfile::TempDir;
 
 use crate::examples::example_path;
+use crate::raftctl_credentials::{shell, succeed};
 use crate::{kv, raftctl};
 
 const KUBECTL: &str = include_str!("upgrade_script_kubectl.sh");
@@ -65,6 +66,7 @@ fn pod_command(manifest: &str, cluster: &ProcessCluster, at: usize) -> String {
         .replace("$any:7101", &cluster.ports.raft(at))
         .replace("$any:8101", &cluster.ports.http(at))
         .replace("$any:9101", &cluster.ports.app(at))
+        .replace("/etc/lobby/secret", "secret")
         .replace("/data/node", &format!("data-{}", at + 1))
         .replace("exec lobby ", &format!("HOSTNAME=lobby-{at}; exec '{}' ", example_path("lobby").display()))
 }
@@ -81,11 +83,10 @@ fn await_probes(manifest: &str, pod: &Client) {
 fn run_backup_job(job: &str, cluster: &ProcessCluster) -> PathBuf {
     let backups = cluster.path("backups");
     fs::create_dir(&backups).expect("it is ours");
-    let command = parts(job, "command: [raftctl, ", "]")[0].replace('"', "");
-    let command = command.replace("lobby-http:8101", &cluster.ports.http(1));
-    let command = command.replace("/backups", &backups.to_string_lossy());
-    let output = raftctl::run(&Vec::from_iter(command.split(", ")));
-    assert!(output.status.success(), "{output:?}");
+    succeed(cluster, "$CTL cert client backup --cluster lobby --role backup --secret secret");
+    let command = parts(job, "- raftctl\n", "volumeMounts:")[0].replace("- ", "");
+    let command = words(&command).join(" ").replace("lobby-http:8101", &cluster.ports.http(1));
+    succeed(cluster, &format!("$CTL {}", command.replace("/backups", "backups").replace("/etc/lobby-backup", "certs")));
     fs::read_dir(backups).expect("it is ours").next().expect("a backup").expect("an entry").path()
 }
 
@@ -104,6 +105,7 @@ fn run_upgrade_round(script: &str, cluster: &ProcessCluster) -> String {
         .args(["-c", &format!("exec 3>&1 1>&2\n{stand_in}\n{kubectl}\n{script}")])
         .envs([("READY", "0 1 2"), ("UPGRADE_TIMEOUT_SECONDS", "0")])
         .envs([("ADDRESSES", addresses.as_str()), ("RAFTCTL", env!("CARGO_BIN_EXE_raftctl"))])
+        .env("RAFT_SECRET_FILE", cluster.path("secret"))
         .env_remove("RAFTCTL_OPTIONS")
         .env_remove("UPGRADE_SKIP_CAN_STOP"));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -118,7 +120,14 @@ fn embedded_pods_are_probed_upgraded_backed_up_and_restored() {
         let command = pod_command(manifest, &cluster, at);
         cluster.add_command("-c").args.push(command);
     }
-    let mut cluster = crate::chat::start_and_init(cluster);
+    assert!(manifest.contains("{name: RAFT_SECRET_FILE, value: /etc/lobby/secret}"), "{manifest}");
+    succeed(&cluster, "$CTL secret > secret");
+    let mut cluster = cluster.started();
+    cluster.expect("the nodes have met", |cluster| {
+        let (_, status) = shell(cluster, "$CTL --node $NODE/admin --secret secret --json status");
+        (serde_json::from_str::<serde_json::Value>(&status).ok()?["joining"].as_array()?.len() == 2).then_some(())
+    });
+    succeed(&cluster, "$CTL --node $NODE/admin --secret secret init");
     (0..3).for_each(|at| await_probes(manifest, &cluster.ports.client(at)));
     let public = Client::new(&format!("http://{}", cluster.ports.app(0)));
     assert!(manifest.contains("\n  name: lobby-app\n") && !manifest.contains("#APP"), "{manifest}");
@@ -157,6 +166,11 @@ fn systemd_unit_starts_and_reloads_an_embedded_node() {
     let variables = [("ID", "1"), ("CLUSTER", "lobby"), ("LISTEN", &raft), ("HTTP", &http), ("PEER", &peer)];
     let variables = variables.map(|(name, value)| (format!("LOBBY_{name}"), value.to_owned()));
     cluster.add_command(&format!("{options} --init")).variables.extend(variables);
+    // The unit gives the node no home directory.
+    succeed(&cluster, "$CTL secret > secret");
+    cluster.nodes[0]
+        .variables
+        .extend([("LOBBY_SECRET", "secret"), ("HOME", "/dev/null")].map(|(name, value)| (name.into(), value.into())));
 
     let mut cluster = cluster.started();
     let node = cluster.ports.client(0);

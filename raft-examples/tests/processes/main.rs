@@ -40,6 +40,8 @@ mod published_packages;
 mod purge;
 mod raftctl;
 mod raftctl_answers;
+mod raftctl_credentials;
+mod raftctl_page;
 mod released_data;
 mod releases;
 mod remote_client;

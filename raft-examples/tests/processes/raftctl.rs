@@ -11,7 +11,8 @@ use crate::kv;
 /// Returns a command that runs `raftctl` without input, with pipes for its output.
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftctl"));
-    command.args(args).env_remove("RAFT_TOKEN").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(args).env_remove("RAFT_TOKEN").env_remove("RAFT_SECRET_FILE");
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 

@@ -2,6 +2,7 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_actor::internal::local_secret::{LocalRights, LocalSecret};
@@ -58,11 +59,36 @@ impl From<ureq::Error> for NoResponse {
     }
 }
 
+/// The credential of some clients, which can change while they run.
+#[derive(Debug, Clone, Default)]
+pub struct Login(Arc<Mutex<Option<Credential>>>);
+
+/// What a client shows to the nodes.
+#[derive(Debug, Clone)]
+pub enum Credential {
+    /// A bearer token.
+    Token(String),
+    /// The certificate of this agent, with which requests use TLS.
+    Certificate(Agent),
+}
+
+impl Login {
+    /// Sets the credential for the next requests.
+    pub fn set(&self, credential: Credential) {
+        *self.0.lock().expect("no holder panics") = Some(credential);
+    }
+
+    fn get(&self) -> Option<Credential> {
+        self.0.lock().expect("no holder panics").clone()
+    }
+}
+
 /// A client of one node.
 #[derive(Debug, Clone)]
 pub struct Client {
     agent: Agent,
     base: String,
+    login: Login,
 }
 
 impl Client {
@@ -73,12 +99,17 @@ impl Client {
 
     /// Returns a client of the same node with another timeout, and with connections of its own.
     pub fn impatient(&self, patience: Duration) -> Self {
-        Self::with_timeout(&self.base, patience)
+        Self::with_timeout(&self.base, patience).with_login(&self.login)
+    }
+
+    /// Returns a client of the same node that shows the present credential of `login`.
+    pub fn with_login(&self, login: &Login) -> Self {
+        Self { login: login.clone(), ..self.clone() }
     }
 
     fn with_timeout(base: &str, patience: Duration) -> Self {
         let config = Agent::config_builder().timeout_global(Some(patience)).http_status_as_error(false).proxy(None);
-        Self { agent: config.build().new_agent(), base: base.to_owned() }
+        Self { agent: config.build().new_agent(), base: base.to_owned(), login: Login::default() }
     }
 
     /// Returns the URL of the node.
@@ -99,14 +130,23 @@ impl Client {
         body: &[u8],
         headers: &[(&str, &str)],
     ) -> Result<Response, NoResponse> {
-        let mut request = Request::builder().method(method).uri(format!("{}{path}", self.base));
+        let url = format!("{}{path}", self.base);
+        let request = Request::builder().method(method);
+        let (agent, mut request) = match self.login.get() {
+            None => (self.agent.clone(), request.uri(url)),
+            Some(Credential::Token(token)) => {
+                (self.agent.clone(), request.uri(url).header("Authorization", format!("Bearer {token}")))
+            }
+            Some(Credential::Certificate(agent)) => (agent, request.uri(url.replacen("http:", "https:", 1))),
+        };
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let request = request.body(body.to_vec()).expect("a valid request");
-        let mut response = self.agent.run(request)?;
+        let mut response = agent.run(request)?;
         let text = response.body_mut().read_to_string().map_err(|_| NoResponse::Unknown)?;
-        let has_token = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+        let has_token =
+            self.login.get().is_some() || headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
         if response.status() == 401 && text.contains("local secret") && !has_token {
             return self.send_with(method, path, body, &[headers, &[("Authorization", &local_bearer())]].concat());
         }

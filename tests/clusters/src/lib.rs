@@ -11,7 +11,7 @@ mod process;
 mod process_cluster;
 mod tcp_cluster;
 
-pub use http_client::{Client, NoResponse, PendingResponse, Response, local_bearer};
+pub use http_client::{Client, Credential, Login, NoResponse, PendingResponse, Response, local_bearer};
 pub use ports::PortBlock;
 pub use process::{Process, Program, service_args, spawn};
 pub use process_cluster::ProcessCluster;

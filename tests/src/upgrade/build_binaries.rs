@@ -112,6 +112,7 @@ fn cargo_build(source: &Path, target: &Path, settings: &[(&str, &str)], kind: Pr
         Command::new(cargo)
             .args(["build", "--locked", "--quiet", "-p"])
             .args(cargo_target(kind))
+            .args(if kind == Program::Kv { ["--bin", "raftctl"].as_slice() } else { &[] })
             .env("CARGO_TARGET_DIR", target)
             .envs(settings.iter().copied())
             .current_dir(source),

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use raft_test_clusters::{DEADLINE, ProcessCluster, Program, poll};
+use raft_actor::internal::local_secret::{LocalRights, LocalSecret};
+use raft_test_clusters::{Credential, DEADLINE, Login, ProcessCluster, Program, poll};
 use serde_json::Value;
 
 use super::build_binaries::Build;
@@ -51,7 +52,7 @@ pub enum ClusterError {
     },
 }
 
-fn io_error(action: impl Into<String>) -> impl FnOnce(io::Error) -> ClusterError {
+pub(super) fn io_error(action: impl Into<String>) -> impl FnOnce(io::Error) -> ClusterError {
     let action = action.into();
     move |source| ClusterError::Io { action, source }
 }
@@ -83,6 +84,37 @@ impl Cluster {
         let mut processes = processes.with_founders(NODES, &format!("--snapshot-every {snapshot_every}"));
         processes.clients.iter_mut().for_each(|client| *client = client.impatient(WAIT_MAX));
         Ok(Self { processes, builds: Default::default(), program, commands_version_max: None })
+    }
+
+    /// Follows the changelog for nodes without a home directory: creates a local secret elsewhere, and names it in a variable. The
+    /// clients get a token before the upgrade, because the old build ignores it. Returns the login for a scraper.
+    pub(super) fn prepare_local_secret(&mut self) -> Result<Login, ClusterError> {
+        let configuration = std::path::absolute(self.processes.path("etc")).map_err(io_error("find the directory"))?;
+        let login_with = |rights| {
+            let token = LocalSecret::open_in(configuration.join("raft-actor")).and_then(|secret| secret.token(rights));
+            let login = Login::default();
+            login.set(Credential::Token(token.map_err(io::Error::other).map_err(io_error("create the local secret"))?));
+            Ok::<_, ClusterError>(login)
+        };
+        self.log_in(&login_with(LocalRights::Administer)?);
+        self.set_variable("HOME", Some("/dev/null"));
+        self.set_variable("XDG_CONFIG_HOME", Some(&configuration.to_string_lossy()));
+        login_with(LocalRights::Read)
+    }
+
+    /// Sets the login with which the trial asks the nodes.
+    pub(super) fn log_in(&mut self, login: &Login) {
+        self.processes.clients.iter_mut().for_each(|client| *client = client.with_login(login));
+    }
+
+    /// Sets or removes a variable for the next start of each node.
+    pub(super) fn set_variable(&mut self, name: &str, value: Option<&str>) {
+        for node in &mut self.processes.nodes {
+            match value {
+                Some(value) => node.variables.insert(name.to_owned(), value.to_owned()),
+                None => node.variables.remove(name),
+            };
+        }
     }
 
     /// Starts a node with this build.

@@ -9,9 +9,10 @@ use serde_json::json;
 
 use super::build_binaries::{Build, BuildError};
 use super::cluster::{Cluster, ClusterError, NODES};
-use super::many_groups;
 use super::options::{Options, Program};
+use super::scraper::Scraper;
 use super::watcher::{WatchRecord, Watcher};
+use super::{many_groups, secret_move};
 use crate::kv::checks;
 use crate::kv::load::{IntervalStats, Load, LoadPlan};
 use crate::mutants::workspace;
@@ -74,6 +75,10 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let temporary = tempfile::Builder::new().prefix("raft-upgrade-").tempdir()?;
     let dir: PathBuf = options.data_dir.clone().unwrap_or_else(|| temporary.path().to_owned());
     let mut cluster = Cluster::new(&dir, &from, options)?;
+    if options.secret {
+        return secret_move::run(&mut cluster, (&from, &to), options, out);
+    }
+    let of_scraper = cluster.prepare_local_secret()?;
     for node in 0..NODES {
         cluster.start(node, &from)?;
     }
@@ -82,10 +87,8 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     }
     cluster.wait_for("a leader is elected", Cluster::leader)?;
     let nodes = cluster.processes.clients.clone();
-    let clients = options.clients.into();
-    let pause = Duration::from_millis(1);
-    let plan = LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 };
-    let load = Load::start(&nodes, plan);
+    let load = Load::start(&nodes, load_plan(options));
+    let scraper = Scraper::start(&nodes, &of_scraper);
     await_writes(&mut cluster, &load)?;
     let old_version = cluster.wait_for("the old build uses its commands", Cluster::settled_commands_version)?;
     let mut watcher = start_watcher(&mut cluster, old_version)?;
@@ -107,6 +110,7 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     let record = load.stop(&nodes);
     let watched = watcher.map(|watcher| watcher.finish(&nodes));
     let mut wrong = checks::wrong_answers(&record);
+    wrong.extend(scraper.finish());
     wrong.extend(watched.as_ref().and_then(|watched| watched.first_error(&record.operations)));
     cluster.wait_for("all nodes have applied everything", |_| checks::have_applied_all(&nodes).then_some(()))?;
     wrong.extend(checks::differing_values(&nodes, &record));
@@ -115,6 +119,12 @@ pub fn main(options: &Options, out: &mut dyn Write) -> Result<ExitCode, Error> {
     );
     print_summary(options, &steps, (&from, &to), watched.as_ref(), &wrong, out)?;
     Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+pub(super) fn load_plan(options: &Options) -> LoadPlan {
+    let clients = options.clients.into();
+    let pause = Duration::from_millis(1);
+    LoadPlan { clients, keys: 8, reads_percent: 25, pause, timeout_ms: 5_000, retries: true, seed: 0 }
 }
 
 /// Begins a watch, if this version of commands has watches.
@@ -177,7 +187,7 @@ fn upgrade_node(
     Ok(UpgradeStep { node: node + 1, from, to, led, stopping, returning, interval: load.take_interval() })
 }
 
-fn await_writes(cluster: &mut Cluster, load: &Load) -> Result<(), ClusterError> {
+pub(super) fn await_writes(cluster: &mut Cluster, load: &Load) -> Result<(), ClusterError> {
     let target = load.writes() + WRITES_BETWEEN;
     cluster.wait_for("writes are acknowledged", |_| (load.writes() >= target).then_some(()))
 }

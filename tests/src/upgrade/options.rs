@@ -20,6 +20,9 @@ use clap::{Parser, ValueEnum};
 /// nodes end with the same data, the watch got each change once and in order, and no write waited longer than two
 /// election timeouts. Otherwise it is 1.
 ///
+/// The nodes run on loopback and have no home directory, as under systemd. They get a local secret by the changelog's steps, and a
+/// scraper reads their metrics all the time. It must never be refused.
+///
 /// With another `--program`, the nodes are replaced in the order of their ids, while clients write to 40 accounts. Each
 /// account must accept writes while a node is down, and none may lose or repeat a write. There is no watch.
 #[derive(Debug, Clone, Parser)]
@@ -31,6 +34,10 @@ pub struct Options {
     /// Replaces two disks in the middle of each upgrade and each rollback, one under each build. Not for `kv`
     #[arg(long)]
     pub replace_disks: bool,
+    /// Moves a plain cluster that listens on all addresses to a secret, and rotates that. It needs `raftctl` beside the new build.
+    /// No request may fail, but there is no rollback, no watch, and no limit on the time of a write. Only for `kv`
+    #[arg(long, conflicts_with_all = ["program", "rounds"])]
+    pub secret: bool,
     /// The old build: a commit, or a program that is built already
     #[arg(long, value_name = "COMMIT|FILE", default_value = "76219903")]
     pub from: String,
@@ -75,6 +82,7 @@ pub enum Program {
 const EXAMPLE: &str = "\
 Examples, within the repository:
   cargo run -p raft-tests --bin raft-upgrade
+  cargo run -p raft-tests --bin raft-upgrade -- --secret
   cargo run -p raft-tests --bin raft-upgrade -- --program groups --replace-disks
   cargo run -p raft-tests --bin raft-upgrade -- --from HEAD~10 --rounds 3 --kill --json
   cargo run -p raft-tests --bin raft-upgrade -- --from /usr/local/bin/raft-kv --to target/release/raft-kv";

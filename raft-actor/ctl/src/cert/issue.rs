@@ -1,31 +1,29 @@
-//! Creates keys and certificates.
+//! Writes the files of keys and certificates. The key of a CA is a secret, so [`Secret`] issues all of them.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use raft_transport::tls::{CertificateName, Tls};
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
-};
+use raft_transport::tls::rustls::RootCertStore;
+use raft_transport::tls::rustls::pki_types::CertificateDer;
+use raft_transport::tls::rustls::pki_types::pem::PemObject;
+use raft_transport::tls::{CertificateName, PemFile, Secret, Tls, TlsError};
 use serde_json::{Value, json};
 
-use super::options::{CaDirectory, IssueOptions, Kind};
+use super::options::{IssueOptions, Kind};
 use crate::errors::Failure;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long a CA is valid.
 const CA_DAYS: u32 = 3650;
-/// How long ago a new certificate became valid, for nodes whose clocks are behind.
-const CLOCKS_BEHIND: Duration = Duration::from_secs(3600);
 
 /// A new certificate and its key.
 pub(super) struct IssuedCert {
     certificate: PathBuf,
-    key: PathBuf,
+    /// `None` for the CAs of a secret, which is their key.
+    key: Option<PathBuf>,
     /// Path of the certificate of the issuing CA. `None` if the new certificate is itself a CA.
     ca: Option<PathBuf>,
     is_node: bool,
@@ -40,7 +38,9 @@ impl IssuedCert {
 impl fmt::Display for IssuedCert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let certificate = self.certificate.display();
-        let key = self.key.display();
+        let Some(key) = self.key.as_deref().map(Path::display) else {
+            return write!(f, "{certificate} has the CAs of the secret, with which a client recognizes the nodes");
+        };
         match &self.ca {
             Some(ca) if self.is_node => write!(
                 f,
@@ -57,131 +57,113 @@ impl fmt::Display for IssuedCert {
     }
 }
 
-pub(super) fn create(kind: &Kind) -> Result<Vec<IssuedCert>, Failure> {
-    match kind {
-        Kind::Ca(place) => Ok(vec![create_ca(place)?]),
-        Kind::Node { ids, host, terms } => {
+/// Without the file of a `secret`, the CA in the options' directory issues the certificates.
+pub(super) fn create(kind: &Kind, secret: Option<&Path>) -> Result<Vec<IssuedCert>, Failure> {
+    let secret = secret.map(Secret::from_file).transpose().map_err(Failure::TlsFile)?;
+    match (kind, &secret) {
+        (Kind::Ca(place), None) => Ok(vec![create_ca(&place.dir)?]),
+        (Kind::Ca(place), Some(secret)) => {
+            Ok(vec![IssuedCert { certificate: write_cas(secret, &place.dir)?, key: None, ca: None, is_node: false }])
+        }
+        (Kind::Node { ids, host, terms }, secret) => {
             let mut hosts: Vec<String> = ["localhost", "127.0.0.1", "::1"].map(str::to_owned).into();
             hosts.extend(host.iter().cloned());
-            let usages = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+            hosts.extend(secret.is_some().then(|| Secret::NODE_HOST.to_owned()));
             let node = |id: &u64| {
-                let params = leaf_params(&CertificateName::node(&terms.cluster, *id), &hosts, &usages)?;
-                issue(terms, &format!("node-{id}"), params)
+                let name = CertificateName::node(&terms.cluster, *id);
+                issue(secret.as_ref(), terms, &format!("node-{id}"), &name, &hosts)
             };
             ids.iter().map(node).collect()
         }
-        Kind::Client { name, terms } => {
-            let usages = [ExtendedKeyUsagePurpose::ClientAuth];
-            let params = leaf_params(&CertificateName::client(&terms.cluster, name), &[], &usages)?;
-            Ok(vec![issue(terms, &format!("client-{name}"), params)?])
+        (Kind::Client { name, role, terms }, secret) => {
+            let client =
+                role.iter().copied().fold(CertificateName::client(&terms.cluster, name), CertificateName::with_role);
+            Ok(vec![issue(secret.as_ref(), terms, &format!("client-{name}"), &client, &[])?])
         }
     }
 }
 
-fn create_ca(place: &CaDirectory) -> Result<IssuedCert, Failure> {
-    let key = new_key()?;
-    let certificate = with_validity_days(ca_params(&key), CA_DAYS).self_signed(&key).map_err(issue_error)?;
-    write_cert_and_key(&place.dir, "ca", &certificate.pem(), &key, None)
+fn create_ca(dir: &Path) -> Result<IssuedCert, Failure> {
+    let key = dir.join("ca.key");
+    let certificate = dir.join("ca.pem");
+    write_key_and_certificate(&key, &Secret::generate().map_err(Failure::TlsFile)?, &certificate, || {
+        Secret::from_file(&key)?.ca_certificates(Some(CA_DAYS * DAY))
+    })?;
+    Ok(IssuedCert { certificate, key: Some(key), ca: None, is_node: false })
 }
 
-/// Returns the settings of the CA with this key. Its name depends on the key alone, so the key is enough to issue
-/// certificates.
-fn ca_params(key: &KeyPair) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    let id: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-    params.distinguished_name = distinguished_name(&format!("raft-actor CA {id}"));
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params
-}
-
-/// Returns the settings of a certificate for a node or client.
-fn leaf_params(
-    name: &CertificateName,
-    hosts: &[String],
-    usages: &[ExtendedKeyUsagePurpose],
-) -> Result<CertificateParams, Failure> {
-    let mut params = CertificateParams::new(hosts).map_err(issue_error)?;
-    let name = name.to_string();
-    params.distinguished_name = distinguished_name(&name);
-    params.subject_alt_names.push(SanType::URI(name.try_into().map_err(issue_error)?));
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = usages.to_vec();
-    params.use_authority_key_identifier_extension = true;
-    Ok(params)
-}
-
-fn distinguished_name(name: &str) -> DistinguishedName {
-    let mut named = DistinguishedName::new();
-    named.push(DnType::CommonName, name);
-    named
-}
-
-fn with_validity_days(mut params: CertificateParams, days: u32) -> CertificateParams {
-    let now = SystemTime::now();
-    params.not_before = (now - CLOCKS_BEHIND).into();
-    params.not_after = (now + days * DAY).into();
-    params
+/// Writes the CAs of a secret to `ca.pem`, unless that file has them already. Returns its path.
+fn write_cas(secret: &Secret, dir: &Path) -> Result<PathBuf, Failure> {
+    let path = dir.join("ca.pem");
+    let cas = secret.ca_certificates(None).map_err(Failure::TlsFile)?;
+    if !path.exists() {
+        return write_file(&path, &cas, 0o644).map(|()| path);
+    }
+    // The signatures differ each time, so only the names and the keys are compared.
+    let anchors = |text: &str| {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(CertificateDer::pem_slice_iter(text.as_bytes()).flatten());
+        store.roots
+    };
+    let present = anchors(PemFile::read(&path).map_err(Failure::TlsFile)?.text());
+    let wanted = anchors(&cas);
+    let is_same = present.len() == wanted.len() && wanted.iter().all(|ca| present.contains(ca));
+    if is_same { Ok(path) } else { Err(Failure::OtherCas { path }) }
 }
 
 /// Issues a certificate with a new key.
-fn issue(terms: &IssueOptions, file: &str, params: CertificateParams) -> Result<IssuedCert, Failure> {
+fn issue(
+    secret: Option<&Secret>,
+    terms: &IssueOptions,
+    file: &str,
+    name: &CertificateName,
+    hosts: &[String],
+) -> Result<IssuedCert, Failure> {
     let dir = &terms.place.dir;
-    let ca_file = dir.join("ca.pem");
-    let ca_key = dir.join("ca.key");
-    let ca_pem = raft_actor_server::internal::read_text_file(&ca_key)
-        .map_err(|source| Failure::NoCa { path: ca_key.clone(), source })?;
-    let ca_key = KeyPair::from_pem(&ca_pem).map_err(|_| {
-        Failure::Unissued(format!("{} is no key of raftctl cert ca, or has a passphrase", ca_key.display()))
-    })?;
-    let issuer = Issuer::new(ca_params(&ca_key), ca_key);
-    let key = new_key()?;
-    let certificate = with_validity_days(params, terms.days).signed_by(&key, &issuer).map_err(issue_error)?;
-    let created =
-        write_cert_and_key(terms.out.as_ref().unwrap_or(dir), file, &certificate.pem(), &key, Some(ca_file.clone()))?;
+    let out = terms.out.as_ref().unwrap_or(dir);
+    let (issuer, ca) = match secret {
+        Some(secret) => (secret.clone(), write_cas(secret, out)?),
+        None => (read_ca_key(dir)?, dir.join("ca.pem")),
+    };
+    let issued = issuer.issue(name, hosts, Some(terms.days * DAY)).map_err(Failure::TlsFile)?;
+    let key = out.join(format!("{file}.key"));
+    let certificate = out.join(format!("{file}.pem"));
+    write_key_and_certificate(&key, &issued.key, &certificate, || Ok(issued.certificate.clone()))?;
     // Check the new certificate against the CA. This fails if another tool has created the CA, because the CA then has
     // another name than the one derived from its key.
-    if let Err(error) = Tls::from_files(ca_file, &created.certificate, &created.key) {
-        let _ = fs::remove_file(&created.certificate);
-        let _ = fs::remove_file(&created.key);
+    if let Err(error) = Tls::from_files(&ca, &certificate, &key) {
+        let _ = fs::remove_file(&certificate);
+        let _ = fs::remove_file(&key);
         return Err(Failure::Certificate(error));
     }
-    Ok(created)
+    Ok(IssuedCert { certificate, key: Some(key), ca: Some(ca), is_node: !hosts.is_empty() })
 }
 
-/// Creates a key. Nodes sign and verify with this curve several times faster than with the default one of the library.
-fn new_key() -> Result<KeyPair, Failure> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(issue_error)
+fn read_ca_key(dir: &Path) -> Result<Secret, Failure> {
+    Secret::from_file(dir.join("ca.key")).map_err(|error| match error {
+        TlsError::Unreadable { path, source, .. } => Failure::NoCa { path, source },
+        error => Failure::Certificate(error),
+    })
 }
 
-fn issue_error(error: rcgen::Error) -> Failure {
-    Failure::Unissued(error.to_string())
+/// Writes a key and then its certificate to new files. Leaves no key without a certificate.
+fn write_key_and_certificate(
+    key_path: &Path,
+    key: &str,
+    path: &Path,
+    certificate: impl FnOnce() -> Result<String, TlsError>,
+) -> Result<(), Failure> {
+    write_file(key_path, key, 0o600)?;
+    let written = certificate().map_err(Failure::TlsFile).and_then(|text| write_file(path, &text, 0o644));
+    written.inspect_err(|_| _ = fs::remove_file(key_path))
 }
 
-/// Writes a certificate and its key to new files.
-fn write_cert_and_key(
-    dir: &Path,
-    file: &str,
-    certificate: &str,
-    key: &KeyPair,
-    ca: Option<PathBuf>,
-) -> Result<IssuedCert, Failure> {
-    let certificate_path = dir.join(format!("{file}.pem"));
-    let is_node = file.starts_with("node-");
-    let created = IssuedCert { certificate: certificate_path, key: dir.join(format!("{file}.key")), ca, is_node };
-    let fail = |path: &Path| {
-        let path = path.to_owned();
-        |source| Failure::CertificateFile { path, source }
+fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+    let write = || {
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        create_file(path, mode)?.write_all(text.as_bytes()).inspect_err(|_| _ = fs::remove_file(path))
     };
-    fs::create_dir_all(dir).map_err(fail(dir))?;
-    let mut key_file = create_file(&created.key, 0o600).map_err(fail(&created.key))?;
-    let written = create_file(&created.certificate, 0o644).and_then(|mut file| file.write_all(certificate.as_bytes()));
-    written.and_then(|()| key_file.write_all(key.serialize_pem().as_bytes())).map_err(|source| {
-        // Remove the key file, because the key and its certificate could not both be written.
-        let _ = fs::remove_file(&created.key);
-        fail(&created.certificate)(source)
-    })?;
-    Ok(created)
+    write().map_err(|source| Failure::CertificateFile { path: path.to_owned(), source })
 }
 
 /// Creates a file that does not exist yet.
@@ -204,8 +186,11 @@ mod tests {
 
     fn run(dir: &Path, args: &str) -> Result<Vec<IssuedCert>, String> {
         let words = format!("raftctl cert {args} --dir {}", dir.display());
-        match RaftCtl::try_parse_from(words.split(' ')).map_err(|error| error.to_string())?.command {
-            Command::Cert(cert) => create(&cert.kind).map_err(|error| error.to_string()),
+        let options = RaftCtl::try_parse_from(words.split(' ')).map_err(|error| error.to_string())?;
+        match options.command {
+            Command::Cert(cert) => {
+                create(&cert.kind, options.credentials.secret.as_deref()).map_err(|error| error.to_string())
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -220,7 +205,8 @@ mod tests {
         let client = run(&dir, "client billing --cluster demo").expect("a certificate");
         let names = nodes.iter().chain(&client).map(|created| {
             let ca = created.ca.as_ref().expect("a CA");
-            let tls = Tls::from_files(ca, &created.certificate, &created.key).expect("they belong together");
+            let tls = Tls::from_files(ca, &created.certificate, created.key.as_ref().expect("a key"))
+                .expect("they belong together");
             tls.names().iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         });
         let names: Vec<String> = names.collect();

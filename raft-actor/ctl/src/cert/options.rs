@@ -3,14 +3,16 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use raft_transport::Role;
 
 const EXAMPLE: &str = "\
-Example, for a cluster of three nodes and a service that uses it:
+Example, for Prometheus and a cluster with a secret:
+  raftctl cert client prometheus --cluster demo --role read --secret demo.secret
+Example, for three nodes and a service with a CA in place of a secret:
   raftctl cert ca
   raftctl cert node 1 2 3 --cluster demo
-  raftctl cert client billing --cluster demo
-Each command shows the options for the new files. docs/operate/SECURITY.md says how to replace them, and how a running cluster
-changes to TLS.";
+  raftctl cert client billing --cluster demo --role write
+Each command names the new files. docs/operate/SECURITY.md says how to replace them.";
 
 /// Options of `raftctl cert`.
 #[derive(Debug, Clone, Args)]
@@ -24,7 +26,7 @@ pub(crate) struct CertOptions {
 /// The kinds of certificates.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Kind {
-    /// Creates a CA, which issues the certificates of the nodes and clients
+    /// Creates a CA, which issues the certificates of the nodes and clients. With --secret, only writes the ca.pem of that secret
     Ca(CaDirectory),
     /// Creates a certificate for each of these nodes
     Node {
@@ -44,12 +46,15 @@ pub(crate) enum Kind {
         #[command(flatten)]
         terms: IssueOptions,
     },
-    /// Creates a certificate for a service that uses the cluster without a node. On the Raft port, it may read and write
-    /// everything, whatever role a file of tokens gives it on HTTP
+    /// Creates a certificate for a client, such as a service, Prometheus or a backup job
     Client {
         /// Name of the service: letters, digits, - and _
         #[arg(value_parser = parse_client_name)]
         name: String,
+        /// What the holder may do, on both ports: read, backup, write or administer. Without it, the holder may do everything on
+        /// the Raft port and nothing on HTTP, unless the nodes' --tokens give the certificate a role
+        #[arg(long, value_name = "ROLE")]
+        role: Option<Role>,
         /// The cluster that the certificate is for, and how long it is valid.
         #[command(flatten)]
         terms: IssueOptions,
@@ -59,7 +64,7 @@ pub(crate) enum Kind {
 /// The directory of the CA's files.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct CaDirectory {
-    /// Directory of the CA, with ca.pem and ca.key
+    /// Directory of the CA, with ca.pem and ca.key. With --secret, it gets ca.pem and the new files
     #[arg(long, default_value = "certs", value_name = "DIR")]
     pub(crate) dir: PathBuf,
 }

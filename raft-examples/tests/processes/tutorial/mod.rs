@@ -101,7 +101,7 @@ fn readme_leads_to_three_nodes_that_survive_a_crash() {
 }
 
 #[test]
-fn tutorial_and_checklist_lead_to_a_release_with_tls_tokens_and_backups() {
+fn tutorial_and_checklist_lead_to_a_release_with_a_secret_and_backups() {
     follow_pages("auction", &TUTORIAL_AND_CHECKLIST).unwrap_or_else(|logs| panic!("{logs}"));
 }
 
