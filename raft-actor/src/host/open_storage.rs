@@ -374,7 +374,8 @@ fn open_directory(path: PathBuf, builder: &mut HostBuilder, node: NodeId) -> Res
     let segment_bytes = builder.log_segment_bytes;
     let repair = builder.repair_log;
     let options = WalOptions { segment_bytes, create: !identity.has_log, repair };
-    let wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
+    let mut wal = Wal::open_on(Arc::clone(&builder.disk), directory.wal_path(), options)?;
+    wal.restore_into(&directory);
     directory.claim_log(&identity);
     let origin = directory.origin().clone();
     Ok(OpenedLog { directory: Some(directory), identity, origin, storage: Box::new(wal) })

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use raft_actor_core::{GroupId, NodeId};
 
 use super::LogError;
-use super::disk::{self, Disk, HostDisk, Lock};
+use super::directory_lock::{self, DirectoryLock};
+use super::disk::{self, Disk, HostDisk};
 use super::error::io_error;
 use super::identity::{self, Identity};
 
@@ -44,7 +45,8 @@ pub struct DataDirectory {
     origin: DiskOrigin,
     /// Whether the space for the next identity is kept in reserve.
     has_reserve: bool,
-    _lock: Box<dyn Lock>,
+    /// The log has a weak reference, because it writes a lost segment only into a directory that is still locked.
+    pub(super) lock: Arc<DirectoryLock>,
 }
 
 /// How the name of a file with a state begins that a repair has replaced.
@@ -68,7 +70,7 @@ impl DataDirectory {
     pub fn open_on(disk: Arc<dyn Disk>, path: impl Into<PathBuf>) -> Result<Self, LogError> {
         let path = path.into();
         disk.create_directory(&path).map_err(io_error("open the data directory", &path))?;
-        let lock = Self::lock(disk.as_ref(), &path)?;
+        let lock = Arc::new(DirectoryLock::take(&disk, &path)?);
         // The previous process may have crashed right after it renamed the identity file, so the new name may not be
         // durable. Sync the directory before this host tells others about that identity. Otherwise a crash of the
         // machine could bring back the previous one.
@@ -80,7 +82,7 @@ impl DataDirectory {
         } else if backup_restore::has_restore_marker(disk.as_ref(), &path)? {
             backup_restore::remove_restore_marker(disk.as_ref(), &path);
         }
-        Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), has_reserve: false, _lock: lock })
+        Ok(Self { path, disk, identity, origin: origin.unwrap_or_default(), has_reserve: false, lock })
     }
 
     /// Checks that the directory could be opened, without a change. Returns its identity and origin, if it has them.
@@ -97,13 +99,7 @@ impl DataDirectory {
 
     /// Fails if a process uses the directory.
     pub(crate) fn check_unlocked(disk: &dyn Disk, path: &Path) -> Result<(), LogError> {
-        if disk.is_missing(&path.join(LOCK_FILE)) { Ok(()) } else { Self::lock(disk, path).map(drop) }
-    }
-
-    fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn Lock>, LogError> {
-        let lock_path = path.join(LOCK_FILE);
-        let lock = disk.lock(&lock_path).map_err(io_error("lock", &lock_path))?;
-        lock.ok_or_else(|| LogError::Locked { path: path.to_owned() })
+        if disk.is_missing(&path.join(LOCK_FILE)) { Ok(()) } else { directory_lock::lock(disk, path).map(drop) }
     }
 
     /// Returns the path of the directory.

@@ -224,7 +224,13 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
 }
 
 /// A held lock. Dropping it releases the lock.
-pub trait Lock: fmt::Debug + Send + Sync {}
+pub trait Lock: fmt::Debug + Send + Sync {
+    /// Returns whether `path` certainly still names the locked file. The default returns `false`.
+    fn is_named(&self, path: &Path) -> bool {
+        let _ = path;
+        false
+    }
+}
 
 /// Stands in for a lock where there is no file to lock.
 #[derive(Debug)]

@@ -65,12 +65,12 @@ pub enum LogError {
         /// The node that has written the log.
         node: NodeId,
     },
-    /// A file of the log was deleted or moved while the node ran.
+    /// A file of the log was deleted or moved while the node ran, and could not be written again.
     #[error(
-        "{path} was deleted or moved while this node ran, so nothing that it writes would survive a restart. If the \
-         directory was moved, move it back. A copy in its place may lack what this node has promised. \
-         Otherwise remove this node from the cluster, let it join with an empty \
-         directory and add it again"
+        "{path} was deleted or moved while this node ran, and it cannot write the file again there. So nothing that it writes would \
+         survive a restart. If the directory was moved or unmounted, put it back. A copy in its place may lack what this node has \
+         promised. Otherwise remove this node from the cluster, let it join with an empty directory and add it again. If it is the only \
+         voter, restore a backup (raftctl restore)"
     )]
     #[non_exhaustive]
     Deleted {

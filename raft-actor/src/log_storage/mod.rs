@@ -21,6 +21,7 @@ mod cache;
 pub mod contract;
 mod counters;
 pub(crate) mod directory;
+mod directory_lock;
 pub(crate) mod disk;
 mod error;
 pub(crate) mod identity;

@@ -7,7 +7,7 @@ use raft_actor::handle::CanStopError;
 use raft_actor::internal::test_counter::Counter;
 use raft_actor::internal::{DataDirectory, ProgramFile, watch_file};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{LocalCluster, NodeId};
+use raft_actor::{LocalCluster, NodeId, Placement};
 use raft_test_support::wait::{eventually_async, wait_until};
 
 use crate::support::{LONG_TIMEOUT, gauge, host_on_disk};
@@ -53,6 +53,88 @@ async fn deleted_files_are_written_again_and_the_only_voter_loses_nothing() {
     let restarted = host().join().start(Counter::default()).await.expect("it has all its files");
     assert_eq!(restarted.with_timeout(LONG_TIMEOUT).read(()).await.expect("it leads"), sum + 1);
     restarted.shutdown().await;
+}
+
+/// Deletes all files below a directory, as a cleaner of old files does.
+fn clean(directory: &Path) {
+    for path in files_in(directory, "") {
+        if path.is_dir() { clean(&path) } else { drop(fs::remove_file(&path)) }
+    }
+}
+
+#[tokio::test]
+async fn only_voter_loses_nothing_when_all_its_files_are_deleted() {
+    for (segments, is_idle) in [(1, true), (1, false), (3, true), (3, false)] {
+        let network = LocalNetwork::default();
+        let place = tempfile::tempdir().expect("a directory");
+        let host = || host_on_disk(&network, place.path(), 1).log_segment_bytes(64 << 10);
+        let raft = host().found().start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT);
+        let data = place.path().join("1");
+        let wal = data.join("wal");
+        let mut sum = raft.write(1).await.expect("it leads");
+        raft.snapshot().await.expect("it runs");
+        while files_in(&wal, "segment-").len() < segments {
+            assert!(raft.write_many([1; 500]).await.iter().all(Result::is_ok));
+            sum += 500;
+        }
+        // The second time, the node has to recognize the locks and the directory that it has created itself.
+        for removes_wal in [true, false] {
+            let active = files_in(&wal, "segment-").pop().expect("a segment");
+            clean(&data);
+            if removes_wal {
+                // This fails if the node has been faster.
+                drop(fs::remove_dir(&wal));
+            }
+            if !is_idle {
+                sum += 1;
+                assert_eq!(raft.write(1).await.expect("it still serves"), sum);
+                assert!(files_in(&wal, "segment-").last() >= Some(&active), "the write is on the disk");
+            }
+            let has_snapshot = || !files_in(&data.join("snapshots/1"), ".snapshot").is_empty();
+            wait_until(|| {
+                data.join("identity").exists() && has_snapshot() && gauge(&raft.admin(), "raft_lost_files") == 0
+            })
+            .await;
+            assert!(DataDirectory::open(&data).is_err(), "it is locked again");
+        }
+        assert_eq!(raft.write(1).await.expect("it still serves"), sum + 1);
+
+        raft.shutdown().await;
+        let restarted = host().join().start(Counter::default()).await.expect("it has all its files");
+        assert_eq!(restarted.with_timeout(LONG_TIMEOUT).read(()).await.expect("it leads"), sum + 1);
+        restarted.shutdown().await;
+    }
+}
+
+#[actix_rt::test]
+async fn node_writes_no_segment_into_a_directory_that_is_no_longer_its_own() {
+    for case in ["taken", "unmounted", "log unmounted", "gone"] {
+        let network = LocalNetwork::default();
+        let place = tempfile::tempdir().expect("a directory");
+        let host = host_on_disk(&network, place.path(), 1).log_segment_bytes(64 << 10);
+        // On this thread, the node cannot act between the steps below.
+        let host = host.placement(Placement::current_thread()).found();
+        let raft = host.start(Counter::default()).await.expect("starts").with_timeout(LONG_TIMEOUT);
+        raft.write(1).await.expect("it leads");
+        let data = place.path().join("1");
+        let wal = data.join("wal");
+        let unmount = |path: &Path| fs::rename(path, place.path().join("away")).and_then(|()| fs::create_dir(path));
+        let mut other = None;
+        match case {
+            "taken" => {
+                clean(&data);
+                other = Some(DataDirectory::open(&data).expect("it seems unused"));
+            }
+            "unmounted" => unmount(&data).expect("moves"),
+            "log unmounted" => unmount(&wal).expect("moves"),
+            _ => fs::remove_dir_all(&data).expect("it exists"),
+        }
+        assert!(raft.write(1).await.is_err(), "{case}");
+        let reason = raft.stopped().await.to_string();
+        assert!(reason.contains("cannot write the file again there"), "{case}: {reason}");
+        assert!(!wal.exists() || files_in(&wal, "segment-").is_empty(), "{case}");
+        assert_eq!(data.join("lock").exists(), other.is_some() || case == "log unmounted", "{case}");
+    }
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ impl DataDirectory {
         // one.
         refuse_non_empty(disk.as_ref(), path)?;
         disk.create_directory(path).map_err(io_error("create the data directory", path))?;
-        let lock = Self::lock(disk.as_ref(), path)?;
+        let lock = Arc::new(super::DirectoryLock::take(&disk, path)?);
         refuse_non_empty(disk.as_ref(), path)?;
         remove_restored_files(disk.as_ref(), path)?;
         let marker = path.join(MARKER_FILE);
@@ -38,7 +38,7 @@ impl DataDirectory {
             identity: None,
             origin: super::DiskOrigin::default(),
             has_reserve: false,
-            _lock: lock,
+            lock,
         })
     }
 

@@ -1,6 +1,6 @@
 //! Writes the lock, the identity and the program's files of an open data directory again, after they were deleted.
 
-use super::{DataDirectory, IDENTITY_FILE, LOCK_FILE};
+use super::{DataDirectory, IDENTITY_FILE};
 use crate::log_storage::error::io_error;
 use crate::log_storage::lost_files::ProgramFile;
 use crate::log_storage::{LogError, disk};
@@ -12,9 +12,7 @@ impl DataDirectory {
     /// that has them, and not beside a copy or in a directory that was emptied. If the log is lost after that check, the directory is
     /// like one that never lost its identity: the identity says that there is a log, so a start refuses the directory without one.
     pub(crate) fn restore_lost_files(&mut self, of_program: &[ProgramFile]) -> Result<(), LogError> {
-        if self.disk.is_missing(&self.path.join(LOCK_FILE)) {
-            self._lock = Self::lock(self.disk.as_ref(), &self.path)?;
-        }
+        self.lock.replace_if_lost()?;
         if self.disk.is_missing(&self.path.join(IDENTITY_FILE))
             && let Some(identity) = self.identity.clone()
             && identity.has_log

@@ -310,7 +310,11 @@ fn lock_file(
 #[derive(Debug)]
 struct RealLock(File);
 
-impl Lock for RealLock {}
+impl Lock for RealLock {
+    fn is_named(&self, path: &Path) -> bool {
+        matches!((id_of_file(&self.0), id_of_path(path)), (Ok(locked), Ok(named)) if locked == named)
+    }
+}
 
 impl Drop for RealLock {
     fn drop(&mut self) {

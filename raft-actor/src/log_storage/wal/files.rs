@@ -4,11 +4,10 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::segment::{
-    LOCK_NAME, NEXT_NAME, RESERVE_NAME, Segment, WalFileName, segment_name, set_aside_name, spare_name,
-};
+use super::segment::{NEXT_NAME, RESERVE_NAME, Segment, WalFileName, segment_name, set_aside_name, spare_name};
 use crate::log_storage::LogError;
-use crate::log_storage::disk::{Disk, DiskFile, Lock};
+use crate::log_storage::directory_lock::DirectoryLock;
+use crate::log_storage::disk::{Disk, DiskFile};
 use crate::log_storage::error::io_error;
 
 /// The directory of the log.
@@ -16,7 +15,7 @@ use crate::log_storage::error::io_error;
 pub(super) struct WalDirectory {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    _lock: Box<dyn Lock>,
+    pub(super) lock: DirectoryLock,
 }
 
 /// A file that the next segment reuses.
@@ -43,19 +42,15 @@ impl WalDirectory {
     /// Creates the directory if needed, and locks it.
     pub(super) fn open(disk: Arc<dyn Disk>, directory: PathBuf) -> Result<Self, LogError> {
         disk.create_directory(&directory).map_err(io_error("create the directory", &directory))?;
-        let lock = Self::lock(disk.as_ref(), &directory)?;
-        Ok(Self { disk, directory, _lock: lock })
+        let lock = DirectoryLock::take(&disk, &directory)?;
+        Ok(Self { disk, directory, lock })
     }
 
-    fn lock(disk: &dyn Disk, directory: &Path) -> Result<Box<dyn Lock>, LogError> {
-        let lock_path = directory.join(LOCK_NAME);
-        let lock = disk.lock(&lock_path).map_err(io_error("lock", &lock_path))?;
-        lock.ok_or_else(|| LogError::Locked { path: directory.to_owned() })
-    }
-
-    /// Locks a new file, after the locked one was deleted.
-    pub(super) fn lock_again(&mut self) -> Result<(), LogError> {
-        self._lock = Self::lock(self.disk.as_ref(), &self.directory)?;
+    /// Creates and locks the directory again if it was deleted.
+    pub(super) fn replace_if_lost(&mut self) -> Result<(), LogError> {
+        if self.disk.is_missing(&self.directory) {
+            *self = Self::open(Arc::clone(&self.disk), self.directory.clone())?;
+        }
         Ok(())
     }
 

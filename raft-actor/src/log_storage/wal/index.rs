@@ -297,6 +297,15 @@ impl WalIndex {
         }
     }
 
+    /// Lets the entries of a segment be read from a copy of its file.
+    pub(super) fn replace_segment(&mut self, copy: &Arc<Segment>) {
+        for run in self.groups.values_mut().flat_map(|group| &mut group.runs) {
+            if run.is_in_segment(copy) {
+                run.segment = Some(Arc::clone(copy));
+            }
+        }
+    }
+
     /// Returns whether an entry has no known location.
     pub(super) fn has_missing(&self) -> bool {
         self.groups.values().flat_map(|group| &group.runs).any(|run| run.segment.is_none())

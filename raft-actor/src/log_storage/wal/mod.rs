@@ -37,7 +37,7 @@
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_actor_core::{DiskSpace, GroupId, HardState, LogIndex, LogWrite};
@@ -87,6 +87,7 @@ use self::record::{RecordHeader, RecordKind};
 use self::recycle::IDLE_AHEAD_BYTES;
 use self::segment::Segment;
 use self::space_reserve::SpaceReserve;
+use super::directory_lock::DirectoryLock;
 use super::disk::{Disk, HostDisk};
 use super::{Erasure, GroupWrite, LogError, LogReader, LogStorage, RecoveredGroup};
 
@@ -141,6 +142,8 @@ pub struct Wal {
     erases_below: u32,
     /// The segment before this number was deleted, so the entries of all segments below it are moved.
     lost_below: u32,
+    /// The lock of the data directory around the log. Without it, the loss of the active segment stops the log.
+    data_directory: Weak<DirectoryLock>,
 }
 
 impl Wal {
@@ -208,6 +211,7 @@ impl Wal {
             kept_space: space_reserve::KeptSpace::default(),
             erases_below: 0,
             lost_below: 0,
+            data_directory: Weak::new(),
         };
         wal.recycle_segments(usize::MAX)?;
         wal.is_moving = wal.should_move_entries();
@@ -286,14 +290,12 @@ impl Wal {
             self.active.sync()?;
             self.is_unsynced = false;
         }
-        self.check_not_deleted()
+        self.keep_active_segment_on_disk()
     }
 
-    fn check_not_deleted(&self) -> Result<(), LogError> {
-        if self.is_lost(&self.active.segment) {
-            return Err(LogError::Deleted { path: self.active.segment.path.clone() });
-        }
-        Ok(())
+    /// Writes the active segment again if it was deleted. Fails if it is on no disk afterwards.
+    fn keep_active_segment_on_disk(&mut self) -> Result<(), LogError> {
+        if self.is_lost(&self.active.segment) { self.replace_active_segment() } else { Ok(()) }
     }
 
     fn idle_step(&mut self) -> Result<bool, LogError> {

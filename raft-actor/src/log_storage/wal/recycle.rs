@@ -31,7 +31,8 @@ impl Wal {
     /// Starts the next segment. Returns `Some` if there is no space for one; the log then continues where it was.
     pub(super) fn roll_segment(&mut self) -> Result<Option<LogError>, LogError> {
         // The next sync only looks for the new segment.
-        self.check_not_deleted()?;
+        self.keep_active_segment_on_disk()?;
+        self.forget_lost_spares();
         // Recycle only the one segment that is needed now, because writes wait meanwhile. Other obsolete ones are
         // recycled when later segments start, unless the log becomes idle or too large.
         self.recycle_segments(1)?;

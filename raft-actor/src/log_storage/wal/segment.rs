@@ -46,8 +46,6 @@ const SUFFIX: &str = ".wal";
 pub(super) const NEXT_NAME: &str = "next.tmp";
 /// The name of the file whose space is kept for a full disk.
 pub(super) const RESERVE_NAME: &str = "reserve.wal";
-/// The name of the file that is locked while the log is open.
-pub(super) const LOCK_NAME: &str = "lock";
 
 /// The kinds of files in the directory, by their names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
