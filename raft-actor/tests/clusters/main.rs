@@ -28,6 +28,7 @@ mod migrations;
 mod nested_actors;
 mod no_caller_hangs;
 mod on_disk_contract;
+mod on_loaded;
 mod outbox_workers;
 mod provider_limits;
 mod rejoin;

@@ -117,7 +117,9 @@ pub(crate) fn confirm_loaded(
     // out, and its snapshot ends at the configuration of its only member.
     let ends_in_gap = sessions.gaps.contains(snapshot.position.index);
     let keeps_indexes = snapshot.position == snapshot.configured_at && snapshot.configuration.members().len() == 1;
-    disk.on_loaded(ends_in_gap || keeps_indexes).map_err(|source| SnapshotError::Machine { action: "load", source })
+    // A recovery begins a history too, but its configuration names the data directory of its member. That of a restore names none.
+    let is_backup = (ends_in_gap || keeps_indexes) && snapshot.configuration.directories.is_empty();
+    disk.on_loaded(is_backup).map_err(|source| SnapshotError::Machine { action: "load", source })
 }
 
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`]. Fails for another schema.
