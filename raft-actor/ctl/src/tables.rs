@@ -57,7 +57,9 @@ pub(super) fn format_status(status: &Status) -> String {
     if status.date_stands_still {
         row(
             "date",
-            "stands still, because no majority's clocks agree with this leader's. Correct the clocks".to_owned(),
+            "stands still, because no majority's clocks agree with this leader's. Without a first date, commands wait. \
+             Correct the clocks"
+                .to_owned(),
         );
     }
     for Slowness { node_id: node, part, delay_ms: ms } in &status.slow {

@@ -73,6 +73,7 @@ pub(crate) struct MachinePlace {
 /// Any [`MachineFactory`].
 pub(crate) trait MachineType: Send {
     fn is_on_disk(&self) -> bool;
+    fn needs_dates(&self) -> bool;
     fn applied_on(&self, disk: &Arc<dyn Disk>) -> LogIndex;
     fn new_replay(&self) -> Box<dyn AnyReplay>;
     /// `build` is an [`OtherMachine`]. `version` gets the state machine's own version, and may return another.
@@ -88,6 +89,10 @@ pub(crate) trait MachineType: Send {
 impl<S: StateMachine> MachineType for MachineFactory<S> {
     fn is_on_disk(&self) -> bool {
         matches!(self, Self::OnDisk(_))
+    }
+
+    fn needs_dates(&self) -> bool {
+        S::needs_date_and_random()
     }
 
     fn applied_on(&self, disk: &Arc<dyn Disk>) -> LogIndex {

@@ -68,6 +68,14 @@ impl Engine {
         }
     }
 
+    /// Corrects the calendars, which have drifted apart with their clocks, if a group may be waiting for them. It gets its first date
+    /// only when those of a majority agree.
+    pub(super) fn correct_calendars_for_first_date(&self) {
+        if self.setup.machine.needs_dates() && self.checks.has_group_without_date() {
+            self.nodes.iter().for_each(|node| node.clock.set_calendar_error(0));
+        }
+    }
+
     /// Makes a clock jump, unless clock errors are limited and it has jumped recently.
     pub(super) fn inject_clock_jump(&mut self, victim: NodeId, die: u64) {
         let by_us = match self.setup.clock_bound {

@@ -510,6 +510,7 @@ impl Engine {
         self.drop_held();
         self.retry_storms = 0;
         self.crowd = None;
+        self.correct_calendars_for_first_date();
         for id in self.ids() {
             let node = self.node_mut(id);
             node.pauses = 0;

@@ -121,8 +121,8 @@ pub struct Status {
     /// The timer that waits because its handler panics. Only the leader knows it, and can [drop](super::RaftAdmin::drop_failing_timer) it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_timer: Option<String>,
-    /// Whether this node leads and does not raise the date, because no majority's clocks agree with its own. The JSON leaves out `false`. See
-    /// [RECOVERY](crate::manual::operate::recovery#a-wrong-date).
+    /// Whether this node leads and does not raise the date, because no majority's clocks agree with its own. If the group has no date yet,
+    /// its commands wait. The JSON leaves out `false`. See [RECOVERY](crate::manual::operate::recovery#a-wrong-date).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub date_stands_still: bool,
     /// Whether this run began with entries that another build may have applied, and for which the member has recorded no state. The

@@ -94,6 +94,11 @@ impl ClusterChecks {
         state.record_result(verdict);
     }
 
+    /// Returns whether a group has not given a date to any command yet.
+    pub(crate) fn has_group_without_date(&self) -> bool {
+        self.lock_state().cases.iter().any(|group| group.oracle.dates.is_empty())
+    }
+
     /// Returns the version that state machines got with the latest command.
     pub(crate) fn version_in_use(&self, group: GroupId) -> u32 {
         self.lock_state().group_checks(group).oracle.version_at(LogIndex::new(u64::MAX))

@@ -27,6 +27,10 @@ impl DateRecords {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn at(&self, index: LogIndex) -> Option<DateAndSeed> {
         self.0.get(&index).copied()
     }

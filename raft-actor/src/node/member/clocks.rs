@@ -17,7 +17,7 @@ impl Member {
         if need != ComparisonNeed::Nothing {
             self.parts.clock_poll().want_verdict();
         }
-        need == ComparisonNeed::First
+        need == ComparisonNeed::First || self.proposals.awaits_first_date(&self.condition)
     }
 
     #[cold]

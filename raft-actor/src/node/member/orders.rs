@@ -19,7 +19,9 @@ impl Member {
     pub(super) fn carry_out(&mut self, order: Order, turn: &mut Turn) {
         let cx = context!(self, turn);
         match order {
-            Order::Propose(OwnEntry::Alarm(due)) if self.versions.delays_alarm() => {
+            Order::Propose(OwnEntry::Alarm(due))
+                if self.versions.delays_alarm() || self.proposals.awaits_first_date(cx.condition) =>
+            {
                 self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, false)
             }
             Order::Propose(OwnEntry::Alarm(due)) if self.proposals.are_rehearsed(&self.versions) => {

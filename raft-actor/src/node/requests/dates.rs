@@ -102,6 +102,11 @@ impl Dates {
         Some(self.write(cx, log_time)?.encode())
     }
 
+    /// Returns whether this member has applied a date entry.
+    pub(super) fn has_date(&self) -> bool {
+        self.sessions.lock().last_clock_ms().is_some()
+    }
+
     fn leaders_date(&self, cx: &PartContext<'_>) -> LeadersDate {
         cx.condition.clock_agreement().date(OwnClock::from(&self.clock))
     }
@@ -131,9 +136,7 @@ impl Dates {
         let time_ms = millis(log_time.leader_time(cx.now)?);
         let (unix_ms, sets_back) = match self.leaders_date(cx) {
             LeadersDate::Runs(unix_ms) => (unix_ms, self.sets_back_to(cx, unix_ms)),
-            LeadersDate::StandsStill { first_ms } if self.sessions.lock().last_clock_ms().is_none() => {
-                (first_ms, false)
-            }
+            LeadersDate::StandsStill { first_ms } if !self.has_date() => (first_ms, false),
             LeadersDate::StandsStill { .. } => (STOPPED_MS, false),
         };
         let mut seed = self.clock.seed();

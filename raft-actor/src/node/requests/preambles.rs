@@ -123,13 +123,16 @@ impl Preambles {
         (versions.revision >= revision::PREAMBLES).then(|| self.write(cx, log_time, versions, true))
     }
 
+    /// Returns the date that the group has reached, if this leader knows one.
+    pub(super) fn last_date_ms(&self) -> Option<u64> {
+        self.reached_ms.or_else(|| self.backlog.as_ref()?.database_date_ms())
+    }
+
     /// Returns the date of the next commands.
     fn next_date_ms(&mut self, cx: &PartContext<'_>) -> u64 {
         let date_ms = match cx.condition.clock_agreement().date(OwnClock::from(&self.clock)) {
             LeadersDate::Runs(unix_ms) => unix_ms,
-            LeadersDate::StandsStill { first_ms } => {
-                self.reached_ms.or_else(|| self.backlog.as_ref()?.database_date_ms()).unwrap_or(first_ms)
-            }
+            LeadersDate::StandsStill { first_ms } => self.last_date_ms().unwrap_or(first_ms),
         };
         self.reached_ms = Some(date_ms);
         date_ms

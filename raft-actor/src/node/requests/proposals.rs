@@ -21,6 +21,7 @@ use crate::handle::{BecameLeader, ClientQueue, StopReason, Subscriptions, WriteB
 use crate::history::HistoryId;
 use crate::log_storage::LogCounters;
 use crate::node::MemberSetup;
+use crate::node::condition::Condition;
 use crate::node::context::{Order, PartContext};
 use crate::node::parts::RoleChange;
 use crate::node::snapshots::disk_space;
@@ -97,6 +98,15 @@ impl Proposals {
     /// Returns whether this node leads, and has yet to apply the entries of its predecessors.
     pub(in crate::node) fn has_unapplied_noop(&self) -> bool {
         self.unapplied_noop.is_some()
+    }
+
+    /// Returns whether the group has no date, and no majority agrees with the clock that would give it one.
+    pub(in crate::node) fn awaits_first_date(&self, condition: &Condition) -> bool {
+        let lacks_date = || {
+            self.dates.as_ref().is_some_and(|dates| !dates.has_date())
+                || self.preambles.as_ref().is_some_and(|preambles| preambles.last_date_ms().is_none())
+        };
+        condition.clock_agreement().is_disputed() && lacks_date()
     }
 
     /// Returns whether commands have to be rehearsed. Before that revision, a member might not understand a mark.

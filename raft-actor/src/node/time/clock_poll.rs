@@ -215,7 +215,8 @@ impl ClockPoll {
             self.warn_at = cx.now.after(WARN_EVERY);
             tracing::warn!(node = %cx.node(), group = %cx.group(),
                 "the date stands still, and timers at dates wait, because no majority of the voters has a clock within {seconds} s of this \
-                 leader's. Correct the clocks, and start the voters that are down; see docs/operate/RECOVERY.md#a-wrong-date");
+                 leader's. If the group has no date yet, its commands wait too. Correct the clocks, and start the voters that are down; \
+                 see docs/operate/RECOVERY.md#a-wrong-date");
         }
     }
 }
@@ -254,7 +255,7 @@ impl Round {
         // the leader waits for the whole round. It normally steps down meanwhile, because no majority answers.
         let has_waited = self.questions > REPEATS && (is_over || self.readings.any_differs_from(own));
         let is_disputed = has_waited || self.silent_voters(cx).is_empty();
-        is_disputed.then(|| Agreement::Disputed { earliest: self.readings.earliest().unwrap_or(own) })
+        is_disputed.then(|| Agreement::Disputed { last_agreed: cx.condition.clock_agreement().last_agreed() })
     }
 }
 

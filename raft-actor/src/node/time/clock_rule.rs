@@ -1,7 +1,7 @@
 //! Decides whether a leader's clock may raise the date. This file reads no clock and sends no message.
 //!
 //! **The rule.** A leader writes its clock into the log only while the clocks of a majority of the voters, including its own, agree with it.
-//! Otherwise the date stands still.
+//! Otherwise the date stands still. A group without a date has none that could stand still, so its commands wait.
 //!
 //! **Why wrong clocks of a minority move no date.** Each majority then has a voter whose clock is right. That voter has read its clock after
 //! the leader's question and before the arrival of the answer. So an agreed clock is wrong by at most [`OFFSET_MAX`] plus that round trip.
@@ -116,11 +116,6 @@ impl Readings {
         self.0.values().any(|reading| !reading.may_agree(Reading::exact(origin)))
     }
 
-    /// Returns the origin of the clock that is furthest behind.
-    pub(super) fn earliest(&self) -> Option<Origin> {
-        self.0.values().map(|reading| reading.earliest).min()
-    }
-
     fn has_majority(&self, member: NodeId, members: &Configuration, agree: fn(Reading, Reading) -> bool) -> bool {
         let Some(own) = self.0.get(&member) else { return false };
         let agrees = |voter: &&NodeId| **voter == member || self.0.get(*voter).is_some_and(|its| agree(*own, *its));
@@ -145,9 +140,9 @@ pub(in crate::node) enum Agreement {
         origin: Origin,
         at: Time,
     },
-    /// No majority agrees. `earliest` is the clock that is furthest behind.
+    /// No majority agrees. One did with `last_agreed`, earlier in this term.
     Disputed {
-        earliest: Origin,
+        last_agreed: Option<Origin>,
     },
 }
 
@@ -165,8 +160,8 @@ pub(in crate::node) enum ComparisonNeed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::node) enum LeadersDate {
     Runs(u64),
-    /// The group keeps its date. If it has none yet, it begins with `first_ms`. That is the earliest of the clocks, because a later
-    /// leader can raise a date, but cannot take it back.
+    /// The group keeps its date. If it has none yet, new commands wait. Those that have passed that point under an earlier verdict get
+    /// `first_ms`, the date of the origin that was agreed then.
     StandsStill {
         first_ms: u64,
     },
@@ -194,13 +189,24 @@ impl Agreement {
         matches!(self, Self::Disputed { .. })
     }
 
+    /// Returns the last origin of the leader's clock with which a majority has agreed in this term.
+    pub(super) fn last_agreed(self) -> Option<Origin> {
+        match self {
+            Self::Unknown => None,
+            Self::Agreed { origin, .. } => Some(origin),
+            Self::Disputed { last_agreed } => last_agreed,
+        }
+    }
+
     pub(in crate::node) fn date(self, own: OwnClock) -> LeadersDate {
         match self {
             Self::Agreed { origin, .. } if own.has_left(origin) => LeadersDate::Runs(origin.date_ms(own.now)),
             Self::Agreed { .. } => LeadersDate::Runs(own.unix_ms),
-            Self::Disputed { earliest } => LeadersDate::StandsStill { first_ms: earliest.date_ms(own.now) },
-            // No command gets this date, because commands wait for the first verdict.
-            Self::Unknown => LeadersDate::StandsStill { first_ms: 0 },
+            Self::Disputed { last_agreed: Some(origin) } => {
+                LeadersDate::StandsStill { first_ms: origin.date_ms(own.now) }
+            }
+            // No command gets this date, because the commands of a group without one wait for the first agreement.
+            Self::Unknown | Self::Disputed { last_agreed: None } => LeadersDate::StandsStill { first_ms: 0 },
         }
     }
 }

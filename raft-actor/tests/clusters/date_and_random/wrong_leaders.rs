@@ -141,14 +141,32 @@ fn date_stands_still_while_no_majority_agrees() {
 }
 
 #[test]
-fn group_whose_clocks_have_never_agreed_begins_with_the_earliest() {
-    in_virtual_time(async {
-        let site = Site::new();
-        site.calendars[0].set_ahead(YEAR);
-        site.calendars[2].set_ahead(YEAR * 2);
-        let members = site.start::<Lottery>(|host| host).await;
-        site.calendars[1].assert_shows(members[0].sell(1).await.unwrap());
-    });
+fn group_gets_no_first_date_until_a_majority_agrees() {
+    for voters in [2, 3] {
+        in_virtual_time(async {
+            let site = Site::new();
+            site.calendars[0].set_ahead(YEAR);
+            site.calendars[2].set_ahead(YEAR * 2);
+            let founder = |id| start::<Account>(site.host(id).peers(local_peers(1..=voters)));
+            let members = join_all((1..=voters).map(founder)).await;
+            for member in &members {
+                assert!(member.with_timeout(SETTLING).give_notice().await.is_err(), "{voters} voters");
+            }
+            let leader = &members[leader_of(&members[0]) as usize - 1];
+            assert!(leader.status().date_stands_still);
+            assert_eq!(gauge(&leader.admin(), STOPPED), 1);
+
+            let correct = async {
+                sleep(SETTLING / 10).await;
+                site.calendars[1].set_ahead(YEAR);
+            };
+            let (date, ()) = tokio::join!(members[0].today(), correct);
+            assert!(date.unwrap() > site.calendars[0].date() - DAY, "a command that has waited gets the agreed date");
+            sleep(SETTLING).await;
+            assert!(members[0].exists().await.unwrap());
+            assert!(members.iter().all(|member| gauge(&member.admin(), STOPPED) == 0));
+        });
+    }
 }
 
 #[test]

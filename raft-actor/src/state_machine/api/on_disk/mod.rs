@@ -293,8 +293,8 @@ pub trait OnDisk {
 
     /// Returns the date that the last preamble gives a command at this log time, as the time since 1970. Called after each batch.
     ///
-    /// A leader repeats that date in its preambles while no majority's clocks agree with its own. With `None`, a new leader repeats the
-    /// earliest of the voters' clocks instead.
+    /// A leader repeats that date in its preambles while no majority's clocks agree with its own. With `None`, the commands at a new
+    /// leader wait for that agreement instead.
     fn date_at(&self, _time: std::time::Duration) -> Option<std::time::Duration> {
         None
     }
