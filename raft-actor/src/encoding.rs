@@ -29,6 +29,7 @@ mod large_stack;
 #[cfg(test)]
 mod oracle_tests;
 mod reader;
+pub(crate) mod rounding;
 pub(crate) mod schema_prefix;
 pub(crate) mod skipped;
 mod state_hash;

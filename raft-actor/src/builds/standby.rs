@@ -9,6 +9,7 @@ use super::migration::MigrationFailure;
 use super::plan::Group;
 use super::report::{Report, StandbyReport, Trial};
 use super::unverified::Unverified;
+use crate::encoding::rounding::{self, has_rounded};
 
 /// Maximum number of fields that a message names.
 const NAMED_MAX: usize = 5;
@@ -118,6 +119,13 @@ impl TrialRules {
         if let Some(fields) = self.refused_loss(progress)
             && let Some(name) = &self.name_to_accept_loss
         {
+            if has_rounded(dropped) {
+                return Trial::Failed(format!(
+                    "it would lose stored values of {fields}. {}. To give these values up for good instead, set the option \
+                     accept_replay to {name} until the switch is done",
+                    rounding::ADVICE
+                ));
+            }
             return Trial::Failed(format!(
                 "it would drop the stored values of {fields}. If a field was moved or renamed, keep its stored name with \
                  #[serde(rename)] or #[serde(flatten)]. {KEYS_FOLLOW_THE_SOURCE}. If a field was removed, as by a rollback, you can delete its values for good: until \

@@ -142,7 +142,9 @@ impl<'de, const OF_USER: bool> Deserializer<'de> for &mut Reader<'de, OF_USER> {
     ask_for!(visit_text(Owned): deserialize_string());
     ask_for!(visit_bytes(Any): deserialize_bytes());
     ask_for!(visit_bytes(Owned): deserialize_byte_buf());
-    ask_for!(visit(Number): deserialize_bool() deserialize_f32() deserialize_f64());
+    ask_for!(visit(Number): deserialize_bool());
+    ask_for!(visit(Float32): deserialize_f32());
+    ask_for!(visit(Float64): deserialize_f64());
     ask_for!(visit_number(Number): deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64());
     ask_for!(visit_number(Number): deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64());
     ask_for!(visit_elements(List): deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&str, usize));

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::head::{BINARY_8, ContentKind, EMPTY_TEXT, NIL, ValueHeader};
+use super::rounding::{self, Precision};
 use super::skipped::NAME_BYTES_MAX;
 use super::{NOT_PLAIN, READABLE};
 
@@ -32,7 +33,7 @@ const FLOAT_64: u8 = 0xcb;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Dropped {
     /// The stored fields whose values the loaded state has nowhere. Zero, `false` and empty values count only if a new field has
-    /// another value.
+    /// another value. A field whose numbers are [rounded](rounding) counts too.
     pub(crate) fields: BTreeSet<String>,
     /// Whether the loaded state has a field that the stored one lacks.
     pub(crate) lacks_fields: bool,
@@ -73,6 +74,21 @@ struct Tally {
     count: u64,
     /// The sum over the hashes of the values.
     values: u64,
+    /// Of the numbers that have no other name between them and this one: how many an `f32` would round, and how many an `f64` would.
+    beyond_f32: u64,
+    beyond_f64: u64,
+    /// How many of those numbers are an `f32`, and how many an `f64`.
+    f32_count: u64,
+    f64_count: u64,
+}
+
+impl Name {
+    /// Returns whether floats have replaced numbers that they cannot hold. Where serde buffers a value, the decoder does not see that.
+    fn is_rounded(&self) -> bool {
+        let Self { stored, saved_again: again, .. } = self;
+        (again.f32_count > stored.f32_count && again.beyond_f32 < stored.beyond_f32)
+            || (again.f64_count > stored.f64_count && again.beyond_f64 < stored.beyond_f64)
+    }
 }
 
 /// A list or a map that has begun and not ended.
@@ -131,6 +147,9 @@ impl Survey {
                 });
                 continue;
             }
+            if let Some(key) = unfinished.last().and_then(|outer| outer.next.or(outer.within)) {
+                self.add_number(key, first, content);
+            }
             let mut text = is_text(first).then_some(content);
             let mut hash = hash_of_scalar(first, content);
             while let Some(mut outer) = unfinished.pop() {
@@ -141,6 +160,19 @@ impl Survey {
                 }
                 hash = if outer.is_unused { 0 } else { outer.hash };
             }
+        }
+    }
+
+    /// Counts a scalar below the name with this key, if it is a float or a wide integer.
+    fn add_number(&mut self, key: u64, first: u8, content: &[u8]) {
+        let precision = Precision::of_encoded(first, content);
+        let counts = precision > Precision::Single || matches!(first, FLOAT_32 | FLOAT_64);
+        if counts && let Some(name) = self.names.get_mut(&key) {
+            let tally = if self.is_saved_again { &mut name.saved_again } else { &mut name.stored };
+            tally.beyond_f32 += u64::from(precision > Precision::Single);
+            tally.beyond_f64 += u64::from(precision > Precision::Double);
+            tally.f32_count += u64::from(first == FLOAT_32);
+            tally.f64_count += u64::from(first == FLOAT_64);
         }
     }
 
@@ -209,6 +241,10 @@ impl Survey {
         let gained = BTreeSet::from_iter(grown.map(|name| name.saved_again.values.wrapping_sub(name.stored.values)));
         let mut dropped = Dropped { fields: skipped.clone(), lacks_fields: false };
         dropped.fields.retain(|name| !self.buffered.contains_key(&xxh3_64(name.as_bytes())));
+        if !rounding::has_rounded(skipped) {
+            let rounded = self.names.values().filter(|name| name.is_rounded());
+            dropped.fields.extend(rounded.map(|name| rounding::mark(name.text.as_bytes())));
+        }
         let has_new_values = self.has_new_values();
         for name in self.names.values() {
             dropped.lacks_fields |= name.stored.count == 0;

@@ -19,6 +19,7 @@ use super::head::{BINARY_8, EMPTY_LIST, EXTENSION_OF_TWO, MAP_OF_ONE, NIL, Value
 use super::skipped;
 use super::writer::SOME_AROUND_NIL;
 
+mod floats;
 mod lender;
 mod shortcuts;
 
@@ -46,6 +47,8 @@ pub(super) enum Wanted {
     /// Like `Any`, for a type that borrows no text or bytes. So a stream need not keep them.
     Owned,
     Number,
+    Float32,
+    Float64,
     /// A list of numbers may have been written as bytes.
     List,
     /// The fields of a struct or of a variant.
@@ -54,6 +57,10 @@ pub(super) enum Wanted {
 }
 
 impl Wanted {
+    fn is_float(self) -> bool {
+        matches!(self, Self::Float32 | Self::Float64)
+    }
+
     /// Returns what a visitor with this name wants if it asks for any value, or for text without its ownership.
     ///
     /// `serde_json::Value` asks like that, but borrows nothing, and may be most of a state. If its name changes, that only costs memory.
@@ -321,6 +328,7 @@ impl<'de> Tokens<'de> {
             0x00..=0x7f => Token::U8(first),
             0xe0..=0xff => Token::I8(first.cast_signed()),
             0xc2 | 0xc3 => Token::Bool(first == 0xc3),
+            0xcb | 0xce | 0xcf | 0xd2 | 0xd3 if wanted.is_float() => return self.number_for_float(first, wanted),
             0xca => Token::Float32(f32::from_be_bytes(self.array()?)),
             0xcb => Token::Float64(f64::from_be_bytes(self.array()?)),
             0xcc => Token::U8(u8::from_be_bytes(self.array()?)),
@@ -331,7 +339,7 @@ impl<'de> Tokens<'de> {
             0xd1 => Token::I16(i16::from_be_bytes(self.array()?)),
             0xd2 => Token::I32(i32::from_be_bytes(self.array()?)),
             0xd3 => Token::I64(i64::from_be_bytes(self.array()?)),
-            _ if wanted == Wanted::Number && self.is_plain() => return Err(mismatch(first)),
+            _ if (wanted == Wanted::Number || wanted.is_float()) && self.is_plain() => return Err(mismatch(first)),
             EMPTY_LIST if wanted == Wanted::UnitStruct => Token::Nil,
             0x80..=0x8f => self.enter(u32::from(first & 0x0f)).map(|()| Token::Map)?,
             0x90..=0x9f => self.enter(u32::from(first & 0x0f)).map(|()| Token::List)?,

@@ -27,6 +27,7 @@ mod message_forms;
 mod migrations;
 mod nested_actors;
 mod no_caller_hangs;
+mod number_types;
 mod on_disk_contract;
 mod on_loaded;
 mod outbox_workers;

@@ -96,6 +96,9 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// skips any other stored field, it only warns, once for each name. If its replay of the log then gives other values in the
 /// remaining fields, that counts as a changed rule.
 ///
+/// A stored number that a new `f32` or `f64` would round is a loss too, unless the previous build has rounded it alike. The limits for a
+/// renamed field in the last two rows apply to it as well.
+///
 /// | case | what happens |
 /// |---|---|
 /// | The replay of the log rebuilds the values of a renamed field | The member continues, unless the release also adds a field with a value. It warns that it has not compared these values |

@@ -19,6 +19,7 @@ use super::recorded::RecordedState;
 use super::replay_decision::WrongEntries;
 use super::setup::GuardSetup;
 use super::survey::survey_snapshot;
+use crate::encoding::rounding::{self, is_rounded};
 use crate::encoding::skipped::Unread;
 use crate::encoding::{Comparison, StateHash};
 use crate::state_machine::api::panics::catch_panic;
@@ -113,7 +114,14 @@ impl ReturnToStop<'_> {
             Ok(file) => file,
             Err(error) => return unproven(Some(error.to_string())),
         };
-        let saved = match self.reference().hash_of_stop_state(machine) {
+        let saved = self.reference().hash_of_stop_state(machine);
+        if let Ok(Some(saved)) = &saved
+            && saved.compare(&self.recorded.hash, false) != Comparison::Same
+            && let Some(problem) = self.find_rounding(machine, &file)
+        {
+            return StopStateOutcome::Useless { proves_difference: true, problem: Some(problem) };
+        }
+        let saved = match saved {
             Ok(Some(saved)) if saved.compare(replayed, true) == Comparison::Same => {
                 return StopStateOutcome::SameAsReplay;
             }
@@ -128,6 +136,16 @@ impl ReturnToStop<'_> {
                 StopStateOutcome::Useless { proves_difference: saved.is_some(), problem: Some(error.to_string()) }
             }
         }
+    }
+
+    /// Describes a field that this thread has just rounded in the state of the stop, unless the operator has given it up. The replay
+    /// rounds alike, so it would agree with that state.
+    fn find_rounding(&self, machine: &dyn Guarded, file: &SnapshotFile) -> Option<String> {
+        let unread = Unread::take();
+        unread.note();
+        let lost =
+            if unread.has_buffered { survey_snapshot(machine.state(), file, &unread).fields } else { unread.skipped };
+        lost.iter().find(|name| is_rounded(name) && !self.losses.is_given_up(name)).map(|name| describe_rounding(name))
     }
 
     /// Loads the state of the stop in place of the replayed one. `saved`: the hash of what this build reads from `file`.
@@ -221,6 +239,9 @@ fn refuse_renamed_field(
     }
     let mut dropped = survey_snapshot(machine.state(), file, &unread);
     dropped.fields.retain(|name| !losses.is_given_up(name));
+    if let Some(name) = dropped.fields.iter().find(|name| is_rounded(name)) {
+        return Err(describe_rounding(name));
+    }
     let Some(name) = dropped.fields.pop_first() else { return Ok(()) };
     let has_gained_field = saved.is_some() || dropped.lacks_fields;
     if !has_gained_field {
@@ -230,6 +251,10 @@ fn refuse_renamed_field(
         "this build would lose the values of its field `{name}`. If that was renamed, give it #[serde(rename = \"{name}\")]. \
          Otherwise remove it in a later upgrade"
     ))
+}
+
+fn describe_rounding(name: &str) -> String {
+    format!("this build would lose values of its field `{name}`. {}", rounding::ADVICE)
 }
 
 pub(crate) fn warn_of_large_state() {

@@ -3,13 +3,26 @@
 //! A build that only drops values has removed a field, and one that only lacks fields has added some. Both is how a move or a rename looks.
 //! But a snapshot may be older than the previous build, so it may show two harmless releases as one. And the replay may overwrite what was
 //! dropped. So the hash that the previous build has computed at the same entry has the last word, and the snapshot decides only without one.
+//!
+//! A rounded number is a loss by itself, unless that hash shows that the previous build had the same values.
 
+use crate::encoding::rounding::has_rounded;
 use crate::encoding::survey::Dropped;
+use crate::encoding::{Comparison, StateHash};
 
-/// `is_lost_since`: whether the state [has lost values](crate::encoding::StateHash::has_lost_values_of) of the previous build's state at
+/// `is_lost_since`: whether the state [has lost values](has_lost_values) of the previous build's state at
 /// the same entry, if that is known.
 pub(super) fn is_loss(dropped: &Dropped, is_lost_since: Option<bool>) -> bool {
+    if is_lost_since.is_none() && has_rounded(&dropped.fields) {
+        return true;
+    }
     !dropped.fields.is_empty() && is_lost_since.unwrap_or(dropped.lacks_fields)
+}
+
+/// Returns whether a state with this `hash` has lost values that the previous build had at the same entry, if the hashes can tell.
+pub(super) fn has_lost_values(dropped: &Dropped, hash: &StateHash, earlier: &StateHash) -> Option<bool> {
+    let is_rounded = has_rounded(&dropped.fields) && hash.compare(earlier, false) != Comparison::Same;
+    if is_rounded { Some(true) } else { hash.has_lost_values_of(earlier) }
 }
 
 /// Returns whether a new member with this build would refuse the snapshot, because it has no hash of the previous build.

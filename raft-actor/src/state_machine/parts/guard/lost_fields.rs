@@ -1,4 +1,4 @@
-//! Keeps a strict member from serving a state that has lost stored values, because a field was moved or renamed.
+//! Keeps a strict member from serving a state that has lost stored values, because a field was moved or renamed, or its new type rounds.
 //!
 //! | the values come from | the member decides |
 //! |---|---|
@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::any_state::AnyState;
 use super::development::advise_on_loss_after_edit;
-use super::loss_decision::{is_loss, misleads_new_members};
+use super::loss_decision::{has_lost_values, is_loss, misleads_new_members};
 use super::machine::Guarded;
 use super::record::{Record, RecordFile};
 use super::recorded::{LoadedSnapshot, RecordedState};
@@ -28,6 +28,7 @@ use super::start_decision::{FirstPhase, SnapshotLoss};
 use super::survey::{survey, survey_snapshot};
 use crate::builds::{KEYS_FOLLOW_THE_SOURCE, whole_value};
 use crate::callers::{Fault, FaultCause};
+use crate::encoding::rounding::{self, has_rounded, is_rounded};
 use crate::encoding::skipped::Unread;
 use crate::encoding::survey::Dropped;
 use crate::encoding::{Comparison, StateHash};
@@ -97,13 +98,15 @@ impl LossRules {
         if !is_loss(&dropped, None) {
             return Ok(());
         }
-        Err(io::Error::other(format!("{}. {}", describe_loss(&dropped.fields), advise(&self.value_to_accept_loss()))))
+        let advice = advise(&dropped.fields, &self.value_to_accept_loss());
+        Err(io::Error::other(format!("{}. {advice}", describe_loss(&dropped.fields))))
     }
 
     /// Tells the operator why the member halts at this entry, where it has lost the values of these fields.
     fn refusal(&self, index: LogIndex, fields: &BTreeSet<String>) -> Fault {
         let name = self.value_to_accept_loss();
-        let advice = if self.is_for_development { advise_on_loss_after_edit(&name) } else { advise(&name) };
+        let is_edit_of_name = self.is_for_development && !has_rounded(fields);
+        let advice = if is_edit_of_name { advise_on_loss_after_edit(&name) } else { advise(fields, &name) };
         let reason = format!(
             "{}, so this node serves nothing, and takes no snapshot. {advice}; see docs/operate/RECOVERY.md#a-lost-field",
             describe_loss(fields)
@@ -143,19 +146,27 @@ impl LossWatch {
         let hash = state.digest_of_all().compute(&|| true).ok();
         let mut has_state_ahead = false;
         let mut may_be_renamed = true;
+        let mut has_other_values = false;
         if let Some(last) = file.states().last()
             && last.position.index >= id.position.index
         {
             has_state_ahead = last.position.index > id.position.index;
             if let Some(hash) = &hash {
                 may_be_renamed = hash.has_lost_values_of(&last.hash) != Some(false);
+                has_other_values = !has_state_ahead && hash.compare(&last.hash, false) != Comparison::Same;
             }
         }
         // Most states have a tagged enum, so a survey of each would slow down most upgrades.
         let needs_survey = !unread.skipped.is_empty() || (unread.has_buffered && may_be_renamed);
-        let dropped = if needs_survey { survey_snapshot(state, snapshot, unread) } else { Dropped::default() };
+        let mut dropped = Dropped::default();
+        if needs_survey {
+            dropped = survey_snapshot(state, snapshot, unread);
+        } else if unread.has_buffered && has_other_values {
+            dropped.fields = survey_snapshot(state, snapshot, unread).fields;
+            dropped.fields.retain(|name| is_rounded(name));
+        }
         let is_lost_since = match &hash {
-            Some(hash) if !dropped.fields.is_empty() => compare_at_snapshot(file, id, state, hash),
+            Some(hash) if !dropped.fields.is_empty() => compare_at_snapshot(file, id, state, hash, &dropped),
             Some(_) | None => None,
         };
         let is_loss = is_loss(&dropped, is_lost_since);
@@ -269,7 +280,7 @@ impl LossWatch {
         if let Some(replayed) = replayed
             && !dropped.fields.is_empty()
             && covers_all(machine.state(), replayed)
-            && let Some(is_lost) = replayed.has_lost_values_of(&recorded.hash)
+            && let Some(is_lost) = has_lost_values(&dropped, replayed, &recorded.hash)
         {
             is_lost_since = Some(is_lost);
         }
@@ -328,18 +339,24 @@ impl LossWatch {
 }
 
 /// Returns whether `state`, with this `hash`, has lost values that the previous build has read from the same snapshot, if that is known.
-fn compare_at_snapshot(file: &RecordFile, id: SnapshotId, state: &dyn AnyState, hash: &StateHash) -> Option<bool> {
+fn compare_at_snapshot(
+    file: &RecordFile,
+    id: SnapshotId,
+    state: &dyn AnyState,
+    hash: &StateHash,
+    dropped: &Dropped,
+) -> Option<bool> {
     if let Some(known) = file.loaded(id) {
         let earlier = known.hash.as_ref()?;
         // The previous build may have read a stored name through an `alias`. Both builds then have the same fields.
         let has_other_values = hash.compare(earlier, false) == Comparison::Differs;
-        let is_lost = hash.has_lost_values_of(earlier)?;
+        let is_lost = has_lost_values(dropped, hash, earlier)?;
         return Some(is_lost || has_other_values);
     }
     let recorded = file.states().iter().find(|recorded| recorded.position == id.position)?;
     let compared = state.compared_digest().compute(&|| true).ok()?;
     let covers_all = compared.whole == hash.whole;
-    if covers_all { compared.has_lost_values_of(&recorded.hash) } else { None }
+    if covers_all { has_lost_values(dropped, &compared, &recorded.hash) } else { None }
 }
 
 /// Returns whether the `compared` hash of a state covers all its fields. Otherwise it cannot show that none is lost.
@@ -354,6 +371,9 @@ fn name_fields(fields: &BTreeSet<String>) -> String {
 }
 
 fn describe_loss(fields: &BTreeSet<String>) -> String {
+    if has_rounded(fields) {
+        return format!("this build would lose values of the stored {}", name_fields(fields));
+    }
     format!(
         "this build does not read the values of the stored {}, and has a field that the stored state lacks. A move or a rename would \
          lose these values",
@@ -361,7 +381,14 @@ fn describe_loss(fields: &BTreeSet<String>) -> String {
     )
 }
 
-fn advise(name: &str) -> String {
+fn advise(fields: &BTreeSet<String>, name: &str) -> String {
+    if has_rounded(fields) {
+        return format!(
+            "Start the earlier build, which finds its data. {}. To give these values up for good instead, set the option accept_replay \
+             to {name}",
+            rounding::ADVICE
+        );
+    }
     format!(
         "Start the earlier build, which finds its data, and let the new one keep the stored name, with \
          #[serde(rename = \"old name\", alias = \"new name\")] or #[serde(flatten)]. {KEYS_FOLLOW_THE_SOURCE}. If another member or shard serves with this build, \

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use raft_actor_core::LogIndex;
 
 use super::record::Record;
+use crate::encoding::rounding::{ADVICE, is_rounded};
 use crate::encoding::skipped::{NAMES_MAX, Unread};
 
 /// Runs `load`, which decodes a snapshot, and warns of the fields that it skips.
@@ -48,6 +49,12 @@ impl SkippedFields {
 }
 
 fn warn(place: &dyn Display, name: &str) {
+    if is_rounded(name) {
+        tracing::warn!(
+            "{place} has a value for the field `{name}`. {ADVICE}. Otherwise the exact value is gone with the next snapshot"
+        );
+        return;
+    }
     tracing::warn!(
         "{place} has a value for the field `{name}`, which this build does not read. If the field was renamed or moved, keep its \
          stored name, as with #[serde(rename = \"{name}\")]. If it is new, upgrade this node. Otherwise the value is gone with the next snapshot"
