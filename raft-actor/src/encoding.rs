@@ -18,6 +18,7 @@ use rmp_serde::{decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) mod blanks;
 #[cfg(test)]
 mod borrowing_tests;
 mod content_size;

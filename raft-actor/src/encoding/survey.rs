@@ -17,7 +17,7 @@ use super::skipped::NAME_BYTES_MAX;
 use super::{NOT_PLAIN, READABLE};
 
 /// Maximum number of entries of a map that may be a struct.
-const FIELDS_MAX: u64 = 256;
+pub(super) const FIELDS_MAX: u64 = 256;
 /// Maximum number of names. The keys of small maps look like names, so a state may have many. Further ones do not count.
 const NAMES_MAX: usize = 1 << 18;
 /// Maximum number of places. Further ones count as one place for each name.
@@ -279,7 +279,7 @@ impl Survey {
 }
 
 /// Splits off a scalar, or the head of a list or a map. Returns its first byte, its length, and the content of a scalar.
-fn split_value<'a>(bytes: &mut &'a [u8]) -> Option<(u8, u64, &'a [u8])> {
+pub(super) fn split_value<'a>(bytes: &mut &'a [u8]) -> Option<(u8, u64, &'a [u8])> {
     let first = *bytes.split_off_first()?;
     let head = ValueHeader::of(first);
     let number = bytes.split_off(..usize::from(head.width))?;
@@ -288,7 +288,7 @@ fn split_value<'a>(bytes: &mut &'a [u8]) -> Option<(u8, u64, &'a [u8])> {
     Some((first, count, bytes.split_off(..content_bytes)?))
 }
 
-fn is_text(first: u8) -> bool {
+pub(super) fn is_text(first: u8) -> bool {
     matches!(first, EMPTY_TEXT..=0xbf | 0xd9..=0xdb)
 }
 

@@ -14,6 +14,7 @@ mod build_status;
 mod client;
 mod client_queue;
 mod conflict;
+mod defaults_note;
 mod descriptions;
 mod direct_request;
 pub(crate) mod disk_check;

@@ -24,8 +24,9 @@ use crate::callers::permits::{AdmissionControl, Permit, QueueLimits, RequestCoun
 use crate::callers::slots::{CallerFuture, ReturnedQueryRunner, SlotPage, WakeUp};
 use crate::callers::{Failure, RequestKind, WaitingCallers};
 use crate::clock::Clock;
+use crate::encoding::blanks::write_again;
 use crate::encoding::skipped::is_read_completely;
-use crate::encoding::{decode, encode_command, with_scratch, write_to_exact_buffer};
+use crate::encoding::{decode, decode_for_caller, encode_command, with_scratch, write_to_exact_buffer};
 use crate::state_machine::CommandCheck;
 use crate::state_machine::entry::{self, DecodedEntry, Deduplication, SessionHeader};
 use crate::state_machine::views::{Consistency, SharedLease, Views};
@@ -448,6 +449,8 @@ pub(crate) trait TypeErasedQueue: Send + Sync {
 
     /// Returns whether this build reads all of an encoded query.
     fn reads_query_completely(&self, query: &[u8]) -> bool;
+    /// Decodes a command or a query, and encodes it again.
+    fn reread(&self, is_command: bool, call: &[u8]) -> Option<Vec<u8>>;
 }
 
 impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
@@ -518,6 +521,14 @@ impl<S: StateMachine> TypeErasedQueue for RequestQueue<S> {
 
     fn reads_query_completely(&self, query: &[u8]) -> bool {
         is_read_completely(query, &|compare| decode::<S::Query>(query).map(|query| compare(&query)).is_ok())
+    }
+
+    fn reread(&self, is_command: bool, call: &[u8]) -> Option<Vec<u8>> {
+        if is_command {
+            write_again(&decode_for_caller::<S::Command>(call).ok()?)
+        } else {
+            write_again(&decode_for_caller::<S::Query>(call).ok()?)
+        }
     }
 
     fn validate_commands(&self, requests: &[Bytes], reads_all: bool) -> Vec<bool> {

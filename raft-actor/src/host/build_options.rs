@@ -56,7 +56,7 @@ impl HostBuilder {
     /// - The workers of a standby claim no job, and only the leader fires timers. So a corrected handler first runs after the
     ///   switch.
     /// - If a command or a query has a field that the build in charge does not know, the call is refused, unless the value is
-    ///   empty, zero or `false`.
+    ///   its default, and is `None`, empty, zero or `false`. From a remote client, such a value passes even if it is not the default.
     /// - A standby loads a snapshot as a trial. That trial [can miss a lost field](crate::Snapshot#how-a-lost-field-is-detected),
     ///   for example with a handwritten `load`.
     pub fn one_build_at_a_time(mut self) -> Self {

@@ -25,7 +25,7 @@ use super::{MemberAddress, MemberLinks};
 use crate::callers::WaitingCallers;
 use crate::envelope::repair::RepairMessage;
 use crate::envelope::{Body, Carried, CompactMessage, Envelope, PeerMessage};
-use crate::handle::{Fault, StopReason, WriteBatch};
+use crate::handle::{ClientQueue, Fault, StopReason, WriteBatch};
 use crate::state_machine::Applied;
 
 /// The view that a part has of its member. It can read the core, queue work, and send messages.
@@ -137,6 +137,10 @@ impl<'a> PartContext<'a> {
     /// Returns the member's own address, for the results of work on other threads.
     pub(super) fn address(&self) -> &MemberAddress {
         &self.links.address
+    }
+
+    pub(super) fn client_queue(&self) -> &ClientQueue {
+        &self.links.handles.queue
     }
 
     /// Returns a new id for a request to the core or to another member.

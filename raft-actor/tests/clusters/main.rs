@@ -26,6 +26,7 @@ mod membership;
 mod message_forms;
 mod migrations;
 mod nested_actors;
+mod new_arguments;
 mod no_caller_hangs;
 mod number_types;
 mod on_disk_contract;

@@ -349,13 +349,11 @@ impl Forwarding {
         {
             Carried::CanStop { id, timeout_ms, term: Some(term), member }.into()
         } else {
-            PeerMessage::Forward(Forward {
-                id,
-                timeout_ms,
-                kind: request.kind(has_queries),
-                term: Some(term),
-                requests,
-            })
+            let mut forward = Forward { id, timeout_ms, kind: request.kind(has_queries), term: Some(term), requests };
+            if cx.service().is_standby() {
+                cx.client_queue().add_defaults_note(&mut forward);
+            }
+            PeerMessage::Forward(forward)
         };
         if cx.send(leader, message) {
             // A query may run for long, and sending it again would only keep the leader busy.

@@ -142,8 +142,9 @@ pub(in crate::node) fn accept_from_node(
     queue: &ClientQueue,
     proposals: &Proposals,
     origin: NodeId,
-    forward: Forward,
+    mut forward: Forward,
 ) -> ClientBatch {
+    queue.follow_defaults_note(&mut forward);
     let if_unreadable =
         if may_be_left_behind(cx, proposals) { Failure::NoLeader { leader: None } } else { Failure::BadRequest };
     queue.accept_forward(forward, cx.now, reply_sender(cx, origin), &if_unreadable)
