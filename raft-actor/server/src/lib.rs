@@ -9,6 +9,7 @@
 // differs between `one_group` and `entities` is behind the trait in `service`. An `embedded` node is the command `node`
 // with the application's `App`.
 mod access;
+mod access_rules;
 mod advice;
 mod application;
 mod browsers;

@@ -7,7 +7,7 @@ use actix_web::http::Uri;
 use raft_actor::{HostBuilder, RaftHost, Settings};
 use serde_json::json;
 
-use super::access::AccessRules;
+use super::access_rules::AccessRules;
 use super::application::Application;
 use super::browsers::announced_urls;
 use super::certificates::Certificates;

@@ -10,7 +10,8 @@ use actix_web::ResponseError;
 use raft_actor::internal::local_secret::token_in;
 use raft_actor::{NodeId, RaftHandle, StateMachine};
 
-use crate::access::{AccessRules, Role};
+use crate::access::Role;
+use crate::access_rules::AccessRules;
 use crate::http::request_errors::InvalidRequest;
 
 /// A node that is about to start. `O` are the [application's options](crate::Server::with_options).

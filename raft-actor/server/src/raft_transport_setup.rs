@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use raft_transport::Tcp;
 
-use super::access::AccessRules;
+use super::access_rules::AccessRules;
 use super::certificates::Certificates;
 use super::failure::Failure;
 use super::options::Node;

@@ -16,7 +16,8 @@ use raft_transport::{Tcp, descriptors};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::access::{AccessRules, ReloadableAccessList};
+use super::access::ReloadableAccessList;
+use super::access_rules::AccessRules;
 use super::application::Application;
 use super::certificates::Certificates;
 use super::failure::Failure;

@@ -15,7 +15,7 @@ use raft_actor::recovery::StoredCommand;
 use raft_actor::{HostBuilder, Metrics, NodeId, RaftAdmin, RaftHost};
 use tokio::sync::watch;
 
-use crate::access::AccessRules;
+use crate::access_rules::AccessRules;
 use crate::failure::{BoxError, Failure};
 
 pub(crate) type TaskFuture = BoxFuture<'static, Result<(), BoxError>>;

@@ -22,6 +22,7 @@ use super::start_decision::{
 use super::start_group::GroupLifetime;
 use super::threads::run_on_new_thread;
 use crate::builds::LoadOutcome;
+use crate::catch_up::CatchUp;
 use crate::client::Workers;
 use crate::events::EventPublisher;
 use crate::handle::queue::TypeErasedQueue;
@@ -30,7 +31,7 @@ use crate::handle::{
     shared_status,
 };
 use crate::latency::GroupLatencies;
-use crate::node::{CatchUp, MemberAddress, MemberStart, StartMember, StopMember};
+use crate::node::{MemberAddress, MemberStart, StartMember, StopMember};
 use crate::state_machine::guard::{GuardSetup, LossWatch, RecentDigests, RecordFile, StateGuard};
 use crate::state_machine::waiters::WaiterLimit;
 use crate::state_machine::{

@@ -46,7 +46,7 @@ pub(super) struct UnwiredMember {
     pub(super) host: HostLinks,
     pub(super) place: MemberPlace,
     pub(super) raft: Raft,
-    pub(super) catch_up: Option<crate::node::CatchUp>,
+    pub(super) catch_up: Option<crate::catch_up::CatchUp>,
     pub(super) permission: VotingPermission,
     pub(super) configured: LogIndex,
     pub(super) machine: MachineToStart,

@@ -82,7 +82,6 @@ pub(crate) use messages::{
 };
 #[cfg(feature = "explore")]
 pub use replay_advice::advises_repair_from_leader;
-pub(crate) use requests::catch_up::CatchUp;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;
 

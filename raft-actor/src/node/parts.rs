@@ -66,7 +66,7 @@ pub(super) struct Lent<'a> {
     pub(super) queue: &'a ClientQueue,
     pub(super) outbound: &'a dyn Outbound,
     pub(super) leader_has: LogIndex,
-    pub(super) first_leader: Option<requests::catch_up::LeaderProgress>,
+    pub(super) first_leader: Option<crate::catch_up::LeaderProgress>,
     pub(super) apply: &'a super::apply::ApplyProgress,
 }
 

@@ -99,7 +99,7 @@ pub(crate) struct MemberSetup {
     pub(crate) start: MemberStart,
     pub(crate) raft: Raft,
     /// `None` if local reads may see the state from the start.
-    pub(crate) catch_up: Option<super::CatchUp>,
+    pub(crate) catch_up: Option<crate::catch_up::CatchUp>,
     pub(crate) links: MemberLinks,
     pub(crate) machine: MachineAddresses,
     pub(crate) log_counters: Arc<LogCounters>,

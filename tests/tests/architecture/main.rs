@@ -20,7 +20,7 @@ mod tiers;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 15] = [
+const CRATES: [&str; 16] = [
     "raft-actor/src",
     "raft-actor/core/src",
     "raft-actor/ctl/src",
@@ -103,7 +103,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock busy_poll encoding member_recipient events builds envelope observer \
+const MODULE_ORDER: &str = "revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 
@@ -134,7 +134,7 @@ fn modules_use_only_lower_modules() {
 /// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A model of the
 /// explorer remembers the results of a pure function.
-const THREAD_LOCAL_FILES: [&str; 15] = [
+const THREAD_LOCAL_FILES: [&str; 16] = [
     "raft-actor/explorer/src/models/surviving_state/operator.rs",
     "raft-actor/src/contained_panics.rs",
     "raft-actor/sqlite/src/large_values.rs",
@@ -144,6 +144,7 @@ const THREAD_LOCAL_FILES: [&str; 15] = [
     "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
     "raft-actor/src/encoding/unwritten.rs",
+    "raft-actor/src/encoding/unwritten/probes.rs",
     "raft-actor/src/state_machine/parts/apply_span.rs",
     "raft-actor/entities/src/shard/scope.rs",
     "raft-actor/src/encoding.rs",

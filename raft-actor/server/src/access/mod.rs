@@ -1,7 +1,7 @@
 //! Access control for the HTTP interface of a node. `--tokens` names the file that lists the clients and their roles.
 //!
 //! The module `list` parses the token file, and finds the holder of a token. This module keeps the access list up to
-//! date while the node runs. The module `rules` adds the other credentials, and `http` says which role a request needs.
+//! date while the node runs. The module `access_rules` adds the other credentials, and `http` says which role a request needs.
 
 use std::convert::Infallible;
 use std::io;
@@ -15,12 +15,10 @@ use tokio::sync::watch;
 use crate::input::{read_text_file, read_text_file_lossy};
 
 mod list;
-mod rules;
 
 pub(crate) use list::CredentialHolder;
 pub use list::{AccessList, AccessListError};
 pub use raft_transport::Role;
-pub(crate) use rules::AccessRules;
 
 /// How often the token file is read. A token that was removed from it works for at most this time.
 const CHECK_EVERY: Duration = Duration::from_secs(5);

@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use super::access::AccessRules;
+use super::access_rules::AccessRules;
 use super::application::Application;
 use super::browsers::HttpPeer;
 use super::certificates::Certificates;

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use crate::access::AccessRules;
+use crate::access_rules::AccessRules;
 
 /// Returns a link that opens the page of the node at `http`, with the token that it needs.
 ///

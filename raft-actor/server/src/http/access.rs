@@ -16,7 +16,8 @@ use raft_actor::web::PageOptions;
 
 use super::paths::{for_each_reading, operator_path};
 use super::request_errors::InvalidRequest;
-use crate::access::{AccessRules, Role};
+use crate::access::Role;
+use crate::access_rules::AccessRules;
 use crate::application::{Application, Roles};
 use crate::https::Encrypted;
 use crate::open_ports::is_loopback;

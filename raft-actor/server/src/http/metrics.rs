@@ -10,7 +10,7 @@ use raft_actor::web::Metrics;
 use super::answers::AnswerBudget;
 use super::chaos::NodeSlots;
 use super::paths::EmbeddedAt;
-use crate::access::AccessRules;
+use crate::access_rules::AccessRules;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;
 use crate::output::LineSender;

@@ -15,7 +15,7 @@ use super::current_node::CurrentNode;
 use super::host_names::HostNames;
 use super::paths::EmbeddedAt;
 use super::{middleware, routes};
-use crate::access::AccessRules;
+use crate::access_rules::AccessRules;
 use crate::application::Application;
 use crate::certificates::Certificates;
 use crate::http_server::StalledReaders;

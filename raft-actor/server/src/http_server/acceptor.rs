@@ -5,7 +5,8 @@ use std::future::ready;
 use actix_service::{boxed, fn_service};
 use actix_web::rt::net::TcpStream;
 
-use super::{Connection, IdleConnections, StalledReaders};
+use super::connection::{Connection, StalledReaders};
+use super::idle::IdleConnections;
 use crate::https;
 
 type Acceptor = boxed::BoxServiceFactory<(), TcpStream, Connection, (), ()>;

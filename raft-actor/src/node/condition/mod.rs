@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use raft_actor_core::NodeId;
 
-use super::time::clock_rule::{Agreement, ClockVerdict};
+use crate::clock_rule::{Agreement, ClockVerdict};
 
 mod service;
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Lets the work of a leader that writes dates wait until it has [compared the clocks](crate::node::time::clock_poll).
 
 use super::Member;
+use crate::clock_rule::{ClockVerdict, ComparisonNeed, OwnClock};
 use crate::node::Turn;
-use crate::node::time::clock_rule::{ClockVerdict, ComparisonNeed, OwnClock};
 
 impl Member {
     /// Returns whether an entry with a date has to wait for a comparison of the clocks. Begins one if that is due.

@@ -5,6 +5,7 @@ use raft_actor_core::{
 };
 
 use super::Member;
+use crate::clock_rule::ClockVerdict;
 use crate::envelope::Body;
 use crate::handle::StopReason;
 use crate::log_storage::{GroupWrite, Persist};
@@ -15,7 +16,6 @@ use crate::node::parts::RoleChange;
 use crate::node::requests::proposals::{OwnEntry, Proposer};
 use crate::node::requests::reads;
 use crate::node::snapshots::new_members;
-use crate::node::time::clock_rule::ClockVerdict;
 
 impl Member {
     #[inline(always)]

@@ -7,6 +7,7 @@ use raft_actor_core::{
 };
 
 use super::Member;
+use crate::catch_up::LeaderProgress;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
 use crate::executable::Executable;
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
@@ -14,7 +15,6 @@ use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
 use crate::node::membership::{changes, introductions, leadership, removal, successors};
 use crate::node::messages::{MemberMessage, SendReply};
-use crate::node::requests::catch_up::LeaderProgress;
 use crate::node::requests::incoming::{self, AcceptedClientRequest};
 use crate::node::requests::leader_request::LeaderRequest;
 use crate::node::snapshots::SnapshotDamaged;
@@ -331,9 +331,8 @@ impl Member {
         }
         if self.first_leader.is_none()
             && let RaftMessage::AppendEntries(append) = &message
-            && append.term >= cx.raft.term()
         {
-            self.first_leader = Some(LeaderProgress { term: append.term, commit: append.commit });
+            self.first_leader = LeaderProgress::heard(cx.raft, append.term, append.commit);
         }
         if matches!(message, RaftMessage::TimeoutNow(_)) {
             self.speed.report_backlog(cx, &self.machine.progress);

@@ -6,15 +6,15 @@
 //! prepared again.
 //!
 //! **An entry with the clock [`STOPPED_MS`] stops the date**, because no date is below the one that was reached before the entry. A leader
-//! writes that while [no majority agrees](crate::node::time::clock_rule) with its clock.
+//! writes that while [no majority agrees](crate::clock_rule) with its clock.
 
 use raft_actor_core::{Commands, Time};
 
 use super::preambles::DateReading;
 use crate::clock::{Clock, millis, unix_millis};
+use crate::clock_rule::{LeadersDate, OwnClock};
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
-use crate::node::time::clock_rule::{LeadersDate, OwnClock};
 use crate::node::time::log_time::LogTime;
 use crate::remedy::Remedy;
 use crate::revision;

@@ -10,9 +10,9 @@
 use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::catch_up::{CatchUp, LeaderProgress};
 use super::leader_request::LeaderRequest;
 use crate::callers::DEFAULT_TIMEOUT;
+use crate::catch_up::{CatchUp, LeaderProgress};
 use crate::handle::{ClientQueue, ReadError};
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};

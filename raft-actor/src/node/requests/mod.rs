@@ -11,7 +11,6 @@ use rand::{RngExt, SeedableRng};
 
 use crate::envelope::ID_COUNTER_BITS;
 
-pub(super) mod catch_up;
 mod commit_times;
 mod dates;
 mod duplicates;

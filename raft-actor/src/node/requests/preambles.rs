@@ -4,7 +4,7 @@
 //! so each leader writes a preamble before its first command. It writes another one when its clock has been set, when
 //! its disk has become so low that deletions need a limit, and when an older build has come or gone.
 //!
-//! While [no majority agrees](crate::node::time::clock_rule) with the leader's clock, each batch of commands gets a preamble with the last
+//! While [no majority agrees](crate::clock_rule) with the leader's clock, each batch of commands gets a preamble with the last
 //! date. So that date stands still.
 
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use bytes::Bytes;
 use raft_actor_core::Time;
 
 use crate::clock::Clock;
+use crate::clock_rule::{LeadersDate, OwnClock};
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;
 use crate::node::snapshots::disk_space;
-use crate::node::time::clock_rule::{LeadersDate, OwnClock};
 use crate::node::time::log_time::LogTime;
 use crate::revision;
 use crate::state_machine::entry::PreambleEntry;

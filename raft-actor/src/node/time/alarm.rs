@@ -8,7 +8,7 @@
 //!
 //! The state machine also names the date of its next [timer at a date](crate::date_and_random::DateTimers). The leader compares that with
 //! its own clock, because the date in the log stands still in an idle group and during an outage. Its clock counts only while a
-//! [majority agrees](super::clock_rule) with it.
+//! [majority agrees](crate::clock_rule) with it.
 
 use std::time::Duration;
 
@@ -16,9 +16,9 @@ use actix::Recipient;
 use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot;
 
-use super::clock_rule::{ComparisonNeed, LeadersDate, OwnClock};
 use super::log_time::LogTime;
 use crate::clock::{Clock, millis};
+use crate::clock_rule::{ComparisonNeed, LeadersDate, OwnClock};
 use crate::handle::ClientQueue;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};

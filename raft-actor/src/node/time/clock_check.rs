@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use raft_actor_core::{NodeId, Time};
 
-use super::clock_rule::OFFSET_MAX;
 use crate::clock::Clock;
+use crate::clock_rule::OFFSET_MAX;
 use crate::envelope::Carried;
 use crate::node::MemberSetup;
 use crate::node::context::PartContext;

@@ -1,4 +1,4 @@
-//! Lets a leader that writes dates compare its clock with those of the voters, and carries out the [rule](super::clock_rule).
+//! Lets a leader that writes dates compare its clock with those of the voters, and carries out the [rule](crate::clock_rule).
 //!
 //! The leader asks in *rounds*: when it is elected, when its clock has been set, and at intervals. Any member answers, also one whose build
 //! never asks as a leader. A verdict uses the answers of one round only.
@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use raft_actor_core::{NodeId, ProposalId, Time};
 
-use super::clock_rule::{Agreement, ClockVerdict, OFFSET_MAX, Origin, OwnClock, RENEW_AFTER, Reading, Readings};
 use crate::clock::Clock;
+use crate::clock_rule::{
+    Agreement, ClockVerdict, OFFSET_MAX, Origin, OwnClock, RENEW_AFTER, Reading, Readings, clock_counts,
+};
 use crate::envelope::Carried;
 use crate::node::context::{Order, PartContext};
 use crate::node::membership::leader_spread;
@@ -111,7 +113,7 @@ impl ClockPoll {
         if let Some(round) = &mut self.round
             && round.id == id
             && cx.now < round.ends_at
-            && cx.raft.log().configuration().is_voter(voter)
+            && clock_counts(voter, cx.raft.log().configuration())
         {
             // A repeated question has the same id, so the voter may have read its clock at any time since the first one.
             round.readings.0.entry(voter).or_insert(Reading::of_answer(unix_ms, round.begun_at, cx.now));
@@ -214,7 +216,7 @@ impl ClockPoll {
         } else if cx.now >= self.warn_at {
             self.warn_at = cx.now.after(WARN_EVERY);
             tracing::warn!(node = %cx.node(), group = %cx.group(),
-                "the date stands still, and timers at dates wait, because no majority of the voters has a clock within {seconds} s of this \
+                "the date stands still, and timers at dates wait, because at most half of the voters have a clock within {seconds} s of this \
                  leader's. If the group has no date yet, its commands wait too. Correct the clocks, and start the voters that are down; \
                  see docs/operate/RECOVERY.md#a-wrong-date");
         }
@@ -224,7 +226,8 @@ impl ClockPoll {
 impl Round {
     fn silent_voters(&self, cx: &PartContext<'_>) -> Vec<NodeId> {
         let members = cx.raft.log().configuration();
-        let is_silent = |id: &NodeId| members.is_voter(*id) && *id != cx.node() && !self.readings.0.contains_key(id);
+        let is_silent =
+            |id: &NodeId| clock_counts(*id, members) && *id != cx.node() && !self.readings.0.contains_key(id);
         members.members().into_iter().filter(is_silent).collect()
     }
 

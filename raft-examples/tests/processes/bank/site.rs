@@ -100,7 +100,8 @@ impl Site {
     pub(crate) fn found(&mut self, hosts: usize) {
         (1..=hosts).for_each(|id| self.start(id));
         (2..=hosts).for_each(|id| self.await_joining(1, id));
-        self.succeed(1, "init");
+        let absent: String = (hosts + 1..=3).map(|id| format!(" --without {}", self.address(id))).collect();
+        self.succeed(1, &format!("init{absent}"));
     }
 
     pub(crate) fn ports(&self) -> &PortBlock {

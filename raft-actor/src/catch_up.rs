@@ -13,9 +13,16 @@ use raft_actor_core::{LogIndex, LogPosition, Raft, Term};
 
 /// What the first leader that a member has heard in this run has said.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::node) struct LeaderProgress {
-    pub(in crate::node) term: Term,
-    pub(in crate::node) commit: LogIndex,
+pub(crate) struct LeaderProgress {
+    pub(crate) term: Term,
+    pub(crate) commit: LogIndex,
+}
+
+impl LeaderProgress {
+    /// Returns what a leader's message says, unless it is of an earlier term.
+    pub(crate) fn heard(raft: &Raft, term: Term, commit: LogIndex) -> Option<Self> {
+        (term >= raft.term()).then_some(Self { term, commit })
+    }
 }
 
 /// How far a member has to come before it knows a state.
@@ -40,7 +47,7 @@ impl CatchUp {
         Self { earlier_runs_through: of_leader.map(|limit| limit.index) }
     }
 
-    pub(in crate::node) fn is_complete(self, raft: &Raft, leader: Option<LeaderProgress>) -> bool {
+    pub(crate) fn is_complete(self, raft: &Raft, leader: Option<LeaderProgress>) -> bool {
         let index = raft.applied();
         let Some(term) = raft.log().term_at(index) else { return false };
         let is_member =

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use raft_actor::internal::local_secret::{LocalRights, LocalSecret, is_same_token, new_token};
 use raft_actor::web::Metrics;
 
-use super::{AccessError, AccessList, CredentialHolder, ReloadableAccessList, Role};
+use crate::access::{AccessError, AccessList, CredentialHolder, ReloadableAccessList, Role};
 use crate::http::request_errors::InvalidRequest;
 use crate::https::CertificateNames;
 use crate::options::AccessOptions;

@@ -26,16 +26,16 @@ use raft_actor_core::{Configuration, NodeId, Time};
 use crate::clock::{Clock, millis};
 
 /// How far two clocks may differ and still agree.
-pub(super) const OFFSET_MAX: Duration = Duration::from_secs(5);
+pub(crate) const OFFSET_MAX: Duration = Duration::from_secs(5);
 /// How far a leader's clock may be set without a new comparison, in milliseconds.
 const JUMP_MS_MAX: u128 = 1_000;
 /// The age of a verdict at which a leader compares the clocks again, and the age at which commands wait for that.
-pub(super) const RENEW_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const RENEW_AFTER: Duration = Duration::from_secs(10);
 const VERDICT_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The date that a clock would have shown when the leader's monotonic clock showed zero, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::node) struct Origin(i128);
+pub(crate) struct Origin(i128);
 
 impl Origin {
     fn of(unix_ms: u64, at: Time) -> Self {
@@ -49,7 +49,7 @@ impl Origin {
 
 /// What the two clocks of this node show at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::node) struct OwnClock {
+pub(crate) struct OwnClock {
     unix_ms: u64,
     now: Time,
 }
@@ -62,7 +62,7 @@ impl From<&Clock> for OwnClock {
 }
 
 impl OwnClock {
-    pub(super) fn origin(self) -> Origin {
+    pub(crate) fn origin(self) -> Origin {
         Origin::of(self.unix_ms, self.now)
     }
 
@@ -73,18 +73,18 @@ impl OwnClock {
 
 /// The bounds of the origin of a voter's clock.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reading {
+pub(crate) struct Reading {
     earliest: Origin,
     latest: Origin,
 }
 
 impl Reading {
     /// The clock has shown `unix_ms` at some moment between the question and the arrival of the answer.
-    pub(super) fn of_answer(unix_ms: u64, asked_at: Time, answered_at: Time) -> Self {
+    pub(crate) fn of_answer(unix_ms: u64, asked_at: Time, answered_at: Time) -> Self {
         Self { earliest: Origin::of(unix_ms, answered_at), latest: Origin::of(unix_ms, asked_at) }
     }
 
-    pub(super) fn exact(origin: Origin) -> Self {
+    pub(crate) fn exact(origin: Origin) -> Self {
         Self { earliest: origin, latest: origin }
     }
 
@@ -97,22 +97,27 @@ impl Reading {
     }
 }
 
+/// Returns whether a member's clock counts towards a majority.
+pub(crate) fn clock_counts(member: NodeId, members: &Configuration) -> bool {
+    members.is_voter(member)
+}
+
 /// The clocks of the leader and of the voters that have answered it.
 #[derive(Debug, Default)]
-pub(super) struct Readings(pub(super) BTreeMap<NodeId, Reading>);
+pub(crate) struct Readings(pub(crate) BTreeMap<NodeId, Reading>);
 
 impl Readings {
     /// Returns whether a majority's clocks agree with that of this member, as far as the readings can tell.
-    pub(super) fn is_agreed(&self, member: NodeId, members: &Configuration) -> bool {
+    pub(crate) fn is_agreed(&self, member: NodeId, members: &Configuration) -> bool {
         self.has_majority(member, members, Reading::may_agree)
     }
 
     /// Returns whether this voter would find its clock agreed if it led.
-    pub(super) fn is_surely_agreed(&self, voter: NodeId, members: &Configuration) -> bool {
+    pub(crate) fn is_surely_agreed(&self, voter: NodeId, members: &Configuration) -> bool {
         self.has_majority(voter, members, Reading::surely_agrees)
     }
 
-    pub(super) fn any_differs_from(&self, origin: Origin) -> bool {
+    pub(crate) fn any_differs_from(&self, origin: Origin) -> bool {
         self.0.values().any(|reading| !reading.may_agree(Reading::exact(origin)))
     }
 
@@ -125,15 +130,15 @@ impl Readings {
 
 /// What a leader has found when it last compared the clocks in its term.
 #[derive(Debug, Clone, Default)]
-pub(in crate::node) struct ClockVerdict {
-    pub(in crate::node) own: Agreement,
+pub(crate) struct ClockVerdict {
+    pub(crate) own: Agreement,
     /// The voters that must not be given the leadership, because their clocks differ from those of a majority.
-    pub(in crate::node) outvoted: Vec<NodeId>,
+    pub(crate) outvoted: Vec<NodeId>,
 }
 
 /// Whether a majority's clocks agree with that of the leader.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::node) enum Agreement {
+pub(crate) enum Agreement {
     #[default]
     Unknown,
     Agreed {
@@ -148,7 +153,7 @@ pub(in crate::node) enum Agreement {
 
 /// What a leader has to do before it gives commands a date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::node) enum ComparisonNeed {
+pub(crate) enum ComparisonNeed {
     Nothing,
     /// Compare the clocks again, while commands continue.
     Renewal,
@@ -158,7 +163,7 @@ pub(in crate::node) enum ComparisonNeed {
 
 /// The date that a leader may write, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::node) enum LeadersDate {
+pub(crate) enum LeadersDate {
     Runs(u64),
     /// The group keeps its date. If it has none yet, new commands wait. Those that have passed that point under an earlier verdict get
     /// `first_ms`, the date of the origin that was agreed then.
@@ -168,7 +173,7 @@ pub(in crate::node) enum LeadersDate {
 }
 
 impl Agreement {
-    pub(in crate::node) fn need(self, own: OwnClock) -> ComparisonNeed {
+    pub(crate) fn need(self, own: OwnClock) -> ComparisonNeed {
         match self {
             Self::Unknown => ComparisonNeed::First,
             Self::Agreed { at, .. } if self.is_void(own) || own.now.since(at) >= VERDICT_LIFETIME => {
@@ -181,16 +186,16 @@ impl Agreement {
     }
 
     /// Returns whether the leader's clock has been set since a majority agreed with it.
-    pub(in crate::node) fn is_void(self, own: OwnClock) -> bool {
+    pub(crate) fn is_void(self, own: OwnClock) -> bool {
         matches!(self, Self::Agreed { origin, .. } if own.has_left(origin))
     }
 
-    pub(in crate::node) fn is_disputed(self) -> bool {
+    pub(crate) fn is_disputed(self) -> bool {
         matches!(self, Self::Disputed { .. })
     }
 
     /// Returns the last origin of the leader's clock with which a majority has agreed in this term.
-    pub(super) fn last_agreed(self) -> Option<Origin> {
+    pub(crate) fn last_agreed(self) -> Option<Origin> {
         match self {
             Self::Unknown => None,
             Self::Agreed { origin, .. } => Some(origin),
@@ -198,7 +203,7 @@ impl Agreement {
         }
     }
 
-    pub(in crate::node) fn date(self, own: OwnClock) -> LeadersDate {
+    pub(crate) fn date(self, own: OwnClock) -> LeadersDate {
         match self {
             Self::Agreed { origin, .. } if own.has_left(origin) => LeadersDate::Runs(origin.date_ms(own.now)),
             Self::Agreed { .. } => LeadersDate::Runs(own.unix_ms),
