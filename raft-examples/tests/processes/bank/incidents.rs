@@ -54,7 +54,7 @@ fn two_lost_disks_are_named_and_salvaged() {
     [1, 2, 5].into_iter().for_each(|id| site.destroy(id));
 
     site.start(1);
-    site.succeed(1, "init --for-restore");
+    site.init(1, "--for-restore");
     site.succeed(1, "restore left");
     assert_eq!(site.audit(1), before);
 }

@@ -153,7 +153,7 @@ fn messages_that_are_set_aside_survive_a_restore_into_a_closed_cluster() {
     site.destroy(1);
 
     site.start(1);
-    site.succeed(1, "init --for-restore");
+    site.init(1, "--for-restore");
     assert_eq!(site.http.post(1, "/accounts/0/deposit", r#"{"amount":1}"#).json()["error"], "restoring");
     assert_eq!(site.json(1, "groups")[0]["problem"], "restoring");
     site.fail(1, "messages", "are not listed");

@@ -100,8 +100,13 @@ impl Site {
     pub(crate) fn found(&mut self, hosts: usize) {
         (1..=hosts).for_each(|id| self.start(id));
         (2..=hosts).for_each(|id| self.await_joining(1, id));
+        self.init(hosts, "");
+    }
+
+    /// Runs `raftctl init` without the hosts of `--join` that follow the first ones.
+    pub(crate) fn init(&mut self, hosts: usize, options: &str) {
         let absent: String = (hosts + 1..=3).map(|id| format!(" --without {}", self.address(id))).collect();
-        self.succeed(1, &format!("init{absent}"));
+        self.succeed(1, format!("init{absent} {options}").trim_end());
     }
 
     pub(crate) fn ports(&self) -> &PortBlock {
