@@ -9,8 +9,10 @@ use crate::Role;
 use crate::stream::Stream;
 
 /// Returns the role that the operator has given to a certificate with these names, if any.
+type RoleOfNames = dyn Fn(&[String]) -> Option<Role> + Send + Sync;
+
 #[derive(Clone)]
-pub(super) struct ListedRoles(pub(super) Arc<dyn Fn(&[String]) -> Option<Role> + Send + Sync>);
+pub(super) struct ListedRoles(pub(super) Arc<RoleOfNames>);
 
 impl fmt::Debug for ListedRoles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

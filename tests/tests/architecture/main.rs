@@ -20,7 +20,7 @@ mod tiers;
 use source::{find_forbidden_words, manifest_keys, read, sources};
 
 /// The directories with Rust code of this project.
-const CRATES: [&str; 16] = [
+const CRATES: [&str; 15] = [
     "raft-actor/src",
     "raft-actor/core/src",
     "raft-actor/ctl/src",

@@ -139,6 +139,7 @@ fn field_is_found_within_tagged_enums() {
         ($($options:tt)*) => {{
             #[derive(Clone, Serialize, Deserialize)]
             #[serde($($options)*)]
+            #[allow(clippy::large_enum_variant, reason = "the test is about the fields")]
             enum Command {
                 Close,
                 Greet { name: String },
@@ -166,6 +167,7 @@ fn field_is_found_within_tagged_enums() {
 fn flattened_and_untagged_values_cause_no_false_alarm() {
     #[derive(Clone, Serialize, Deserialize)]
     #[serde(untagged)]
+    #[allow(clippy::large_enum_variant, reason = "the test is about the fields")]
     enum Either {
         Street { street: String, number: u8 },
         Other(Harmless),

@@ -43,7 +43,7 @@ fn issue(site: &Site, secret: &Secret, file: &str, name: &CertificateName) -> St
     for (ending, text) in
         [("ca", secret.ca_certificates(None).expect("a CA")), ("pem", issued.certificate), ("key", issued.key)]
     {
-        std::fs::write(site.cluster.path(&format!("{file}.{ending}")), text).expect("our directory");
+        std::fs::write(site.cluster.path(format!("{file}.{ending}")), text).expect("our directory");
     }
     format!("--cacert {file}.ca --cert {file}.pem --key {file}.key --connect-to ::$NODE https://raft.internal")
 }
