@@ -56,7 +56,13 @@ impl<S: StateMachine> Replay<S> {
             return Err(MachineError::Failed { action: "apply its log", source });
         }
         let Some(failure) = self.0.service.halt_failure() else { return Ok(()) };
-        Err(MachineError::Failed { action: "apply its log", source: io::Error::other(WriteError::from(failure)) })
+        // This error goes to an operator, so it has the words that the error of a caller leaves out.
+        let reason = match WriteError::from(failure) {
+            WriteError::NodeStopped { reason, .. } => reason.to_string(),
+            WriteError::CannotApply { reason, .. } => reason.to_string(),
+            other => other.to_string(),
+        };
+        Err(MachineError::Failed { action: "apply its log", source: io::Error::other(reason) })
     }
 
     pub(crate) fn finish(self) -> (S, LoadedMachineProgress) {
