@@ -20,8 +20,8 @@ const PIECE_BYTES: usize = 256 << 10;
 /// Maximum number of replicas, and of pairs of shards, that the text of a salvage lists.
 const LINES_MAX: usize = 20;
 
-pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, that waits after the restore. Save the rows that the backup lacks, and then \
-    delete its stored positions. Restored jobs run at once, unless the hosts have --pause-jobs.";
+pub(crate) const MIRROR_WARNING: &str = "If the program has a mirror, save its database first, because its scans will delete all rows that \
+    the backup lacks. They begin when you delete its stored positions. Restored jobs run at once, unless the hosts have --pause-jobs.";
 
 pub(super) fn unusable(error: AdminError) -> Failure {
     Failure::EntityBackup(Box::new(error))

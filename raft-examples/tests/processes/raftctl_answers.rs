@@ -17,6 +17,11 @@ use crate::raftctl::{command, run_expecting_success};
 const RECORDINGS: [&str; 3] = ["76219903-raft-kv", "76219903-bank", "76219903-orders"];
 const FOREIGN: [&str; 3] = [r#"{"status":"ok"}"#, "{}", "[]"];
 
+/// The one sentence that has changed since the recordings, because a mirror now waits after a restore.
+const FORMER_MIRROR_ADVICE: &str = ": after the restore, the mirror deletes all rows that the backup lacks.";
+const MIRROR_ADVICE: &str =
+    ", because its scans will delete all rows that the backup lacks. They begin when you delete its stored positions.";
+
 /// A command, with its exit code, its output in both forms, and what the node has answered.
 #[derive(Deserialize)]
 struct Step {
@@ -114,7 +119,8 @@ fn answers_of_each_release_are_understood() {
     for recording in RECORDINGS {
         for step in steps(recording) {
             let (code, output, errors) = run(dir.path(), &step.command, step.playback());
-            assert_eq!((code, &(output + &errors)), (step.code, &step.text), "{recording}: {}", step.command);
+            let text = step.text.replace(FORMER_MIRROR_ADVICE, MIRROR_ADVICE);
+            assert_eq!((code, output + &errors), (step.code, text), "{recording}: {}", step.command);
             let (code, output, _) = run(dir.path(), &format!("{} --json", step.command), step.playback());
             assert_eq!((code, &output), (step.code, &step.json), "{recording}: {} --json", step.command);
         }
@@ -189,13 +195,14 @@ fn no_command_takes_foreign_json_for_success() {
     let bank = steps("76219903-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
-    let more = ["watch", "record events", "backup -", "export", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
+    let more =
+        ["watch", "record events", "backup -", "export", "page", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
     let commands = BTreeSet::from_iter(bank.iter().map(|step| step.command.as_str()).chain(more));
 
     let help = run_expecting_success(&["--help"]);
     let listed =
         help.lines().skip_while(|line| *line != "Commands:").skip(1).map_while(|line| line.split_whitespace().next());
-    let without_node = ["cert", "token", "inspect", "recover", "help"];
+    let without_node = ["cert", "secret", "token", "inspect", "recover", "help"];
     let covered = commands.iter().filter_map(|words| words.split(' ').next()).chain(without_node);
     assert_eq!(BTreeSet::from_iter(listed), covered.collect(), "add a new command to this test");
 

@@ -149,7 +149,11 @@ fn program_refuses_bad_files_and_overwrites_nothing() {
     fs::write(place.path().join("text"), "CREATE TABLE t (v); -- a dump is no database".repeat(9)).expect("a file");
     fs::write(place.path().join("stale-wal"), "").expect("a file");
     raft_actor::backup::write_from_state(&place.path().join("counter"), "other", &mut &[7_u8][..]).expect("a file");
-    assert!(run("import good backup --cluster notes --migrations 0 --json").expect("imported").contains(r#""file":"backup""#));
+    assert!(
+        run("import good backup --cluster notes --migrations 0 --json")
+            .expect("imported")
+            .contains(r#""file":"backup""#)
+    );
     for (args, words) in [
         ("import good backup --cluster notes", "backup exists"),
         ("import missing new --cluster notes", "cannot read missing"),

@@ -295,7 +295,7 @@ async fn unanswered_membership_change_gets_a_reason() {
     stopped.send_replace(Some(reason()));
     let told = asked.await.expect_err("nobody was there");
     assert!(told.maybe_applied(), "the node may have begun it");
-    assert!(told.to_string().contains(&reason().to_string()), "{told}");
+    assert!(told.to_string().contains(&reason().for_callers()), "{told}");
 
     let gone = deaf.downgrade();
     drop(deaf);

@@ -52,7 +52,7 @@ fn possible_paths() -> Facts {
 fn assert_routes(program: Program, tables: &[&str]) {
     let mut cluster = ProcessCluster::new(program, kv::ELECTION_TIMEOUT_MS);
     let file = cluster.path("tokens");
-    let [read, write, administer] = ["read", "write", "administer"].map(|role| {
+    let [read, backup, write, administer] = ["read", "backup", "write", "administer"].map(|role| {
         let token = output(Command::new(RAFTCTL).args(["token", role, role, "--tokens"]).arg(&file));
         format!("Authorization: Bearer {}\r\n", token.trim())
     });
@@ -72,8 +72,9 @@ fn assert_routes(program: Program, tables: &[&str]) {
         let Some(methods) = refusal.lines().find_map(|line| line.strip_prefix("allow: ")) else { continue };
         for method in methods.split(", ").filter(|method| *method != "HEAD") {
             let passes = |token| !matches!(head(method, &path, token).split(' ').nth(1), Some("401" | "403"));
-            let lowest =
-                [("no token", ""), ("read", &read), ("write", &write)].into_iter().find(|(_, token)| passes(token));
+            let lowest = [("no token", ""), ("read", &read), ("backup", &backup), ("write", &write)]
+                .into_iter()
+                .find(|(_, token)| passes(token));
             real.insert(format!("{method} {path} needs {}", lowest.map_or("administer", |(role, _)| role)));
         }
     }
