@@ -184,12 +184,12 @@ fn renamed_field_loses_no_values_in_silence() {
 
 #[test]
 fn operator_accepts_a_replay_of_the_same_build() {
-    assert!(report(9_730_013, false).situations.replay_of_same_build_accepted > 0);
+    assert!(report(117_039, false).situations.replay_of_same_build_accepted > 0);
 }
 
 #[test]
 fn outvoted_source_finishes_its_repair() {
-    assert!(report(110_000_901, false).situations.repair_source_was_outvoted_and_behind > 0);
+    assert!(report(117_009, false).situations.repair_source_was_outvoted_and_behind > 0);
 }
 
 #[test]
