@@ -180,8 +180,11 @@ impl<'a> Script<'a> {
     }
 
     fn restart(&mut self, node: NodeId) -> Result<(), Violation> {
+        // Of two voters, the last one of the old build hands its state over by its stop. After a crash, it would need that build again.
+        let is_last_of_two = self.nodes.len() == 2 && node == self.nodes[1];
+        let hands_over = self.shared.borrow_mut().old.remove(&node) && is_last_of_two;
         self.shared.borrow_mut().handles.remove(&node);
-        if self.chance.happens(500_000) || !self.world.shut_down(node) {
+        if (self.chance.happens(500_000) && !hands_over) || !self.world.shut_down(node) {
             self.world.crash(node);
             self.world.start(node);
         }
@@ -195,11 +198,7 @@ impl<'a> Script<'a> {
 
     fn ship_dates(&mut self) -> Result<(), Violation> {
         self.world.run_for(Duration::from_secs(5))?;
-        for node in self.nodes.clone() {
-            self.shared.borrow_mut().old.remove(&node);
-            self.restart(node)?;
-        }
-        Ok(())
+        self.nodes.clone().into_iter().try_for_each(|node| self.restart(node))
     }
 
     /// Sets calendars at random while the faults last, and then corrects all of them.
