@@ -49,6 +49,10 @@ pub(crate) enum Failure {
     /// The proxy for the page cannot listen.
     #[error("cannot serve the page on 127.0.0.1: {0}")]
     PageProxy(io::Error),
+    /// A client's certificate would have no role, and so all rights on the Raft port.
+    #[cfg(feature = "tls")]
+    #[error("say what this client may do, with --role read, backup, write or administer")]
+    NoRole,
     /// The file of `--secret`, `--ca`, `--cert` or `--key` cannot be used.
     #[cfg(feature = "tls")]
     #[error(transparent)]

@@ -170,7 +170,7 @@ impl NodeClient {
         match serde_json::from_str(&text) {
             Ok(Refusal { error, detail }) => match &self.reach.local_token {
                 Some(Err(reason)) if status == 401 => {
-                    Failure::Refused { error, detail: format!("{detail}; raftctl {reason}") }
+                    Failure::Refused { error, detail: format!("{detail}. raftctl has sent no token: {reason}") }
                 }
                 Some(Ok(_)) if error == ErrorCode::TokenUnknown.name() => {
                     let own = "this route needs a credential, and raftctl has sent only the local secret of its user";

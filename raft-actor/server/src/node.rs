@@ -128,8 +128,9 @@ fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
 /// Logs what to do with a node that belongs to no cluster.
 fn say_how_to_go_on(application: &Application, options: &Node) {
     let Node { id, http, .. } = options;
-    let init = format!("raftctl --node {}://{http}{} init", http_scheme(options), application.scope());
-    let add = format!("add it through a member: raftctl --node URL add {id}=HOST:PORT");
+    let secret = if options.tls.secret.is_some() { " --secret FILE" } else { "" };
+    let init = format!("raftctl --node {}://{http}{}{secret} init", http_scheme(options), application.scope());
+    let add = format!("add it through a member: raftctl --node URL{secret} add {id}=HOST:PORT");
     if options.joining.join.is_some() {
         tracing::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, {add}. If the cluster is new, found it once: {init}"

@@ -130,7 +130,9 @@ fn backup_job_gets_backups_under_any_address_and_nothing_more() {
     succeed(&cluster, &ask("read", "members"));
     fail(&cluster, &ask("read", "backup all"), 1, "may only read");
 
-    let with_more_keys = "$CTL secret > next; cat secret >> next; $CTL cert client late --cluster test --secret next";
+    let with_more_keys =
+        "$CTL secret > next; cat secret >> next; $CTL cert client late --cluster test --role read --secret next";
+    fail(&cluster, "$CTL cert client any --cluster test --secret secret", 1, "--role");
     fail(&cluster, with_more_keys, 1, "does not have the CAs of this secret");
     assert_eq!(
         succeed(&cluster, "$CTL cert ca --secret next --dir new > said; ls new; grep -c BEGIN new/ca.pem"),

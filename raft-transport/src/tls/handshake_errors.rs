@@ -21,7 +21,7 @@ pub enum TlsProblem {
     /// The certificate of the other side comes from an unknown CA.
     #[error(
         "the certificate of the other side was not issued by a CA in the CA file of this side; both sides need \
-         certificates of one CA"
+         the same secret, or certificates of one CA"
     )]
     ForeignCa,
     /// The certificate names another node or client.
@@ -42,7 +42,7 @@ pub enum TlsProblem {
     /// The other side does not know the CA of this side.
     #[error(
         "the other side refuses the certificate of this side, because it does not know its CA; both sides need \
-         certificates of one CA"
+         the same secret, or certificates of one CA"
     )]
     OwnForeignCa,
     /// The other side refuses the certificate of this side for another reason.

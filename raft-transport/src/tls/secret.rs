@@ -121,6 +121,18 @@ impl Secret {
         Ok(IssuedCertificate { certificate: certificate.pem(), key: key.serialize_pem() })
     }
 
+    /// Fails unless this secret has a key of the one in use. Each step of a rotation keeps one. Without that, the holder would
+    /// seem healthy until its open connections end.
+    pub(super) fn check_follows(&self, in_use: &Self) -> Result<(), TlsError> {
+        let known = in_use.keys()?;
+        if self.keys()?.iter().any(|key| known.iter().any(|other| other.public_key_raw() == key.public_key_raw())) {
+            return Ok(());
+        }
+        Err(self.unusable(
+            "it has no key of the secret in use; copy the cluster's secret back before the next start".to_owned(),
+        ))
+    }
+
     pub(super) fn path(&self) -> &Path {
         self.file.path()
     }
@@ -217,6 +229,15 @@ mod tests {
             assert_eq!(count_keys(text.as_bytes()), None);
         }
         assert_eq!(count_keys(old.repeat(KEYS_MAX + 1).as_bytes()), None);
+    }
+
+    #[test]
+    fn running_holder_takes_only_a_secret_that_keeps_a_key() {
+        let [old, new] = [(); 2].map(|()| Secret::generate().expect("a key"));
+        let secret = |text: &str| Secret { file: PemFile::from_bytes(Path::new("f"), text.as_bytes()) };
+        let both = secret(&format!("{new}{old}"));
+        assert!(both.check_follows(&secret(&old)).is_ok() && secret(&new).check_follows(&both).is_ok());
+        assert!(secret(&new).check_follows(&secret(&old)).is_err());
     }
 
     #[cfg(unix)]

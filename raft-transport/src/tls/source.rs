@@ -32,6 +32,7 @@ impl TlsSource {
         if before.secret.as_ref() == Some(&secret) {
             return Ok(None);
         }
+        before.secret.iter().try_for_each(|before| secret.check_follows(before))?;
         let loaded = issue(secret, uses)?;
         loaded.log_change_of_cas(before)?;
         Ok(Some(loaded))

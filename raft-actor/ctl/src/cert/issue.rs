@@ -75,6 +75,7 @@ pub(super) fn create(kind: &Kind, secret: Option<&Path>) -> Result<Vec<IssuedCer
             };
             ids.iter().map(node).collect()
         }
+        (Kind::Client { role: None, .. }, Some(_)) => Err(Failure::NoRole),
         (Kind::Client { name, role, terms }, secret) => {
             let client =
                 role.iter().copied().fold(CertificateName::client(&terms.cluster, name), CertificateName::with_role);

@@ -51,8 +51,8 @@ pub(crate) enum Kind {
         /// Name of the service: letters, digits, - and _
         #[arg(value_parser = parse_client_name)]
         name: String,
-        /// What the holder may do, on both ports: read, backup, write or administer. Without it, the holder may do everything on
-        /// the Raft port and nothing on HTTP, unless the nodes' --tokens give the certificate a role
+        /// What the holder may do, on both ports: read, backup, write or administer. It is required with --secret. Without it,
+        /// the holder may do everything on the Raft port and nothing on HTTP, unless the nodes' --tokens give the certificate a role
         #[arg(long, value_name = "ROLE")]
         role: Option<Role>,
         /// The cluster that the certificate is for, and how long it is valid.

@@ -48,7 +48,7 @@ pub(crate) enum InvalidRequest {
     #[error("{detail}")]
     BadLogLevel { detail: String },
     #[error(
-        "this route needs TLS, unless the request comes from the node's own machine. Give raftctl the cluster's secret with \
+        "this route needs TLS, unless the request goes to a loopback address. Give raftctl the cluster's secret with \
          --secret FILE, or connect with HTTPS"
     )]
     NeedsTls,

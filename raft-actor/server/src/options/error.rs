@@ -83,7 +83,8 @@ pub enum OptionsError {
     NoSecretFile,
     /// A port is open to other machines.
     #[error(
-        "{option} {address} is beyond loopback, and {reason}. Create one secret, copy it to all nodes, and start each with it:\n  \
+        "{option} {address} is beyond loopback, and {reason}. If the cluster has a secret, name its file with --secret. \
+         Otherwise create one, copy it to all nodes, and start each with it:\n  \
          raftctl secret > {program}.secret\n  {program} .. --secret {program}.secret\nIf the cluster already runs without TLS, \
          add --insecure until all nodes have the secret, as docs/operate/SECURITY.md says. On a network that you trust, --insecure \
          alone leaves the ports open"
