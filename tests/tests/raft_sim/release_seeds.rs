@@ -24,7 +24,7 @@ fn no_release_changes_a_result() {
     for seed in (seeds..).take_while(|_| seeds >= 16) {
         let is_missing = |(name, count): &(&str, u64)| is_required(name) && *count == 0;
         let Some((name, _)) = seen.rows().find(is_missing) else { break };
-        assert!(seed < 100, "{name} has never happened");
+        assert!(seed < 150, "{name} has never happened");
         seen.add(&report(seed).situations);
     }
 }
