@@ -17,8 +17,8 @@ use crate::handle::advice_on_founders;
 ///
 /// ```
 /// use actix_web::{HttpResponse, web};
-/// use raft_actor::RaftHandle;
 /// use raft_actor::web::explained;
+/// use raft_actor::{RaftClient, RaftHandle};
 /// # use raft_actor::internal::test_counter::Counter;
 ///
 /// async fn add(raft: RaftHandle<Counter>, amount: web::Path<u64>) -> actix_web::Result<HttpResponse> {

@@ -182,8 +182,9 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 /// # let place = tempfile::tempdir()?;
 /// # let file = place.path().join("sum");
 /// # actix_rt::System::new().block_on(async {
-/// # for expected in [5, 10] {
-/// let host = RaftHost::builder().node(1).data_dir(place.path().join("node")).peers([(1, "-")]).found();
+/// # for (is_first_start, expected) in [(true, 5), (false, 10)] {
+/// let host = RaftHost::builder().node(1).data_dir(place.path().join("node")).peers([(1, "-")]);
+/// let host = if is_first_start { host.found() } else { host };
 /// # let host = host.transport(raft_actor::transport::LocalNetwork::default().transport(1));
 /// let raft = host.start(Sum::open(file.clone())?).await?;
 /// assert_eq!(raft.write(5).await?, expected); // 5, and 10 after a restart
