@@ -9,10 +9,23 @@ mod wrong_clocks;
 use std::time::Duration;
 
 use raft_actor::messages::{HandlesCommand, HandlesQuery};
-use raft_simulator::{Failure, Report, Request, SimCluster, SimRng};
+use raft_simulator::{Failure, FaultKind, Report, Request, SimCluster, SimRng};
 
 use super::RunConfig;
 use lottery::{Forget, Last, Lottery, Sell};
+
+/// Two voters lose their majority with one disk. Only an operator's recovery would end that, so such a run leaves those faults out.
+fn without_lost_majority(run: RunConfig) -> RunConfig {
+    if run.nodes != 2 {
+        return run;
+    }
+    let (wipes, others): (Vec<_>, Vec<_>) =
+        run.planned().into_iter().partition(|fault| fault.kind == FaultKind::WipedDisk);
+    if wipes.is_empty() {
+        return run;
+    }
+    RunConfig { only_faults: Some(others.iter().map(|fault| fault.number).collect()), ..run }
+}
 
 /// Runs the clusters of this seed. If `traced`, every event goes to standard output.
 ///
@@ -20,6 +33,7 @@ use lottery::{Forget, Last, Lottery, Sell};
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let run = RunConfig { nodes: run.nodes.min(5), lasting: run.lasting.min(Duration::from_secs(10)), ..run.clone() };
+    let run = without_lost_majority(run);
     let cluster =
         run.configure(SimCluster::<Lottery<true>>::of(run.nodes)).clients(2).snapshot_message_bytes_max(4_000);
     if traced { cluster.traced() } else { cluster }.run(run.seed, |_: usize, chance: &mut SimRng| {
