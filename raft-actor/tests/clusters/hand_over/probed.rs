@@ -94,7 +94,10 @@ async fn only_snapshots_of_a_switch_or_a_stop_have_the_normal_priority() {
     for node in &old {
         node.snapshot().await.expect("it is saved");
     }
+    let saved = old[0].status().last_applied;
     old[0].write(false).await.expect("it serves");
+    // A follower may get the response before it has applied the entry, and would then have nothing new to save.
+    wait_until(|| old[0].status().last_applied > saved).await;
     probe.take_saves();
     old[0].snapshot().await.expect("it is saved");
     assert_eq!(probe.take_saves(), [true]);
