@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn new_member_needs_what_its_leader_has_committed() {
+    fn new_member_needs_the_commit_index_of_its_leader() {
         for limit in [None, Some(at(0, 0)), Some(at(1, 1))] {
             let new = CatchUp::after(limit);
             assert!(!new.is_complete_at(at(1, 1), true, None));

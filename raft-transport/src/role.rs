@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn combined_roles_allow_what_their_parts_say() {
+    fn roles_intersect_and_unite_their_rights() {
         for (&one, &other) in Role::ALL.iter().flat_map(|one| Role::ALL.iter().map(move |other| (one, other))) {
             for &third in Role::ALL {
                 assert_eq!(one.limited_to(other).allows(third), one.allows(third) && other.allows(third));

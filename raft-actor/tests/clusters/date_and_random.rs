@@ -192,7 +192,7 @@ fn members_rehearsals_and_replays_get_the_same_values() {
 }
 
 #[test]
-fn date_stands_still_after_wrong_clocks_of_a_majority_until_the_operator_sets_it_back() {
+fn future_date_stands_still_until_it_is_set_back() {
     let warnings = Warnings::default();
     let _guard = tracing::subscriber::set_default(warnings.clone());
     in_virtual_time(async {

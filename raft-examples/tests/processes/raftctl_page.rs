@@ -45,7 +45,7 @@ fn page_shows_all_nodes_of_a_cluster_with_a_secret() {
 }
 
 #[test]
-fn proxy_needs_its_token_and_passes_on_only_what_the_page_reads() {
+fn proxy_needs_its_token_and_allows_only_page_routes() {
     let cluster = start_protected(kv::cluster().with_founders(2, ""));
     let (_proxy, link) = start_proxy(&cluster, "");
     let (origin, token) = link.split_once("/#token=").expect("a token");

@@ -156,7 +156,8 @@ impl Trial<'_> {
             // The next node still has its earlier options, except in the last round.
             let asked = self.node_option((at + 1) % NODES);
             let line = format!("{asked} --secret {SECRET} {raftctl_options} can-stop {}", at + 1);
-            let (raftctl, dir) = (&self.raftctl, self.cluster.processes.dir.clone());
+            let raftctl = &self.raftctl;
+            let dir = self.cluster.processes.dir.clone();
             let agrees = |_: &Cluster| run_in(&dir, raftctl, &line).ok().filter(|output| output.status.success());
             self.cluster.wait_for(&format!("raftctl {line} succeeds"), agrees)?;
             self.cluster.stop(at, self.options.kill)?;

@@ -168,7 +168,7 @@ fn keys_of_raft_kv_need_a_credential_beyond_loopback() {
 }
 
 #[test]
-fn insecure_counts_what_it_lets_pass_and_turns_no_option_off() {
+fn insecure_counts_requests_and_keeps_tokens_and_tls() {
     let site = Site::new();
     new_secret(&site, "secret");
     let node = site.start("--secret secret --insecure");
