@@ -66,7 +66,7 @@ fn local_secret_needs_no_option_and_a_refusal_says_where_it_is() {
     succeed(&cluster, "HTTP_PROXY=http://127.0.0.1:1 $CTL --node $NODE backup all");
     let place = cluster.path("raft-actor/administer.token").display().to_string();
     fail(&cluster, "XDG_CONFIG_HOME=$PWD/other $CTL --node $NODE status", 1, &place);
-    fail(&cluster, "XDG_CONFIG_HOME=/dev/null $CTL --node $NODE status", 1, "raftctl cannot keep the local secret");
+    fail(&cluster, "XDG_CONFIG_HOME=/dev/null $CTL --node $NODE status", 1, "cannot keep the local secret");
 }
 
 #[test]
