@@ -1,4 +1,4 @@
-//! Decides whether a leader's clock may raise the date. This file reads no clock and sends no message.
+//! Decides whether a leader's clock may raise the date. The rule gets all readings as values, and sends no message.
 //!
 //! **The rule.** A leader writes its clock into the log only while the clocks of a majority of the voters, including its own, agree with it.
 //! Otherwise the date stands still. A group without a date has none that could stand still, so its commands wait.

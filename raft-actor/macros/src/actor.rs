@@ -41,9 +41,11 @@ pub(crate) fn expand(input: ParseStream<'_>) -> syn::Result<TokenStream> {
         handlers.iter().filter_map(|handler| handler.since.as_ref()).map(|since| state.assert_reaches(since));
     let version = state.version.iter();
     let dates = need_for_dates(&state, &checks);
-    let declares_by_hand = of_state_machine.iter().any(|method| method.sig.ident == "needs_date_and_random");
-    let undeclared = if declares_by_hand { None } else { warn_of_undeclared_dates(&state, &handlers) };
-    let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #(#of_state_machine)*);
+    let is_by_hand = |name: &str| of_state_machine.iter().any(|method| method.sig.ident == name);
+    let time = if is_by_hand("queries_read_time") { None } else { need_for_time(&state, &handlers, &checks) };
+    let undeclared =
+        if is_by_hand("needs_date_and_random") { None } else { warn_of_undeclared_dates(&state, &handlers) };
+    let methods = quote!(#(fn version(&self) -> u32 { #version })* #dates #time #(#of_state_machine)*);
     let module = declare_module(name, &state.item.vis, &state.module, &messages, &state.actors);
     let (client_trait, client_impl) = client_methods(&state, &messages, &types);
     let checked = checks.checked(name);
@@ -78,6 +80,14 @@ fn need_for_dates(state: &State, checks: &Checks) -> Option<TokenStream> {
     let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
     let needs = quote!([#own #(, <#actors as raft_actor::StateMachine>::needs_date_and_random())*].contains(&true));
     (own || !state.actors.is_empty()).then(|| quote!(fn needs_date_and_random() -> bool { #needs }))
+}
+
+/// Returns the method that asks for a recent time in reads, if a query of this actor or of one in its fields may need that.
+fn need_for_time(state: &State, handlers: &[Handler], checks: &Checks) -> Option<TokenStream> {
+    let own = handlers.iter().any(|handler| handler.reads_time);
+    let actors = state.actors.iter().map(|actor| checks.checked(&actor.ty));
+    let needs = quote!([#own #(, <#actors as raft_actor::StateMachine>::queries_read_time())*].contains(&true));
+    (own || !state.actors.is_empty()).then(|| quote!(fn queries_read_time() -> bool { #needs }))
 }
 
 /// Returns code that warns of the first call of `ctx.now()` or `ctx.random()`, if the actor does not declare them. It warns only where the

@@ -45,6 +45,8 @@ pub(crate) struct Handler {
     pub(crate) context: Option<usize>,
     /// The place of its first call of `ctx.now()` or `ctx.random()`.
     pub(crate) reads_date: Option<Span>,
+    /// Whether this is a query that may call `ctx.time()`.
+    pub(crate) reads_time: bool,
     pub(crate) result: Type,
     /// Generated code does not call such a method, because that would give further errors.
     pub(crate) has_mistake: bool,
@@ -139,6 +141,7 @@ impl Handler {
             parameters: Vec::new(),
             context: None,
             reads_date: None,
+            reads_time: false,
             result: parse_quote_spanned!(at(name)=> ()),
             has_mistake: false,
         };
@@ -173,6 +176,7 @@ impl Handler {
             let FnArg::Typed(argument) = argument else { continue };
             if handler.read_context(argument, mistakes) {
                 handler.reads_date = find_call(&argument.pat, &method.block, "now random");
+                handler.reads_time = !handler.is_command && may_read_time(&argument.pat, &method.block);
                 require_entity(argument, &mut method.block, state);
             } else {
                 let ty = own(&mut argument.ty, mistakes);
@@ -314,6 +318,18 @@ fn require_entity(PatType { pat, ty, .. }: &PatType, body: &mut syn::Block, stat
             > = #context;
         },
     );
+}
+
+/// Returns whether the body uses the parameter `context` for anything but a method that does not give the time. Another function that gets
+/// the context may read the time.
+fn may_read_time(context: &Pat, body: &syn::Block) -> bool {
+    let Pat::Ident(syn::PatIdent { ident: context, .. }) = context else { return !matches!(context, Pat::Wild(_)) };
+    // The last tokens let a body end with the context.
+    let tokens = tokens_in(&quote!(#body ; ;));
+    tokens.windows(3).filter(|usage| is_one_of(&usage[0], &context.to_string())).any(|usage| {
+        let is_timeless = is_one_of(&usage[1], ".") && is_one_of(&usage[2], "key index history version revision");
+        !is_timeless
+    })
 }
 
 /// Returns the place at which the body first calls one of these methods on the parameter `context`.

@@ -272,6 +272,10 @@ impl<S: StateMachine> StateMachine for ObservedMachine<S> {
         S::frees_space(&tagged.command)
     }
 
+    fn queries_read_time() -> bool {
+        S::queries_read_time()
+    }
+
     fn needs_date_and_random() -> bool {
         S::needs_date_and_random()
     }

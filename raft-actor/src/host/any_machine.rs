@@ -87,6 +87,7 @@ pub(super) struct MachineTraits {
     pub(super) is_in_memory: bool,
     pub(super) can_fork: bool,
     pub(super) needs_dates: bool,
+    pub(super) queries_read_time: bool,
     /// Whether the state is durable without the records of the framework.
     pub(super) forgets_records: bool,
     pub(super) declaration: Declaration,
@@ -199,6 +200,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
                 nested: outline(&self.0),
             }),
             needs_dates: S::needs_date_and_random(),
+            queries_read_time: S::queries_read_time(),
             forgets_records: !is_in_memory && self.0.on_disk().is_none(),
             can_fork: is_in_memory && self.0.fork().is_some(),
         }

@@ -165,6 +165,7 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
         revision_max,
         needs,
         is_supervised,
+        queries_read_time: traits.queries_read_time,
         may_take_snapshots: rules.may_take_snapshots,
     };
     let version_hold = version_hold(config, &guard);

@@ -90,6 +90,8 @@ pub(crate) struct MemberStart {
     pub(crate) needs: crate::state_machine::Needs,
     /// Whether the member rehearses commands while it leads.
     pub(crate) is_supervised: bool,
+    /// See [`StateMachine::queries_read_time`](crate::StateMachine::queries_read_time).
+    pub(crate) queries_read_time: bool,
     /// Whether the member may take a snapshot that the program has not asked for.
     pub(crate) may_take_snapshots: bool,
 }

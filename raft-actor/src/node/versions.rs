@@ -159,6 +159,21 @@ impl CommandVersions {
         self.first_waits_until != Time::NEVER
     }
 
+    /// Returns whether this leader has yet to append the version with which a new group must begin. No timestamp may precede that entry. The
+    /// next leader would take the group for a used one, and let commands pass by the old rules while a founder is down.
+    pub(super) fn awaits_first_version(&self) -> bool {
+        self.is_unused && self.delays_first_command() && self.insists_on_revision()
+    }
+
+    /// Returns whether the first command of a new group needs a revision, even if a founder does not answer.
+    fn insists_on_revision(&self) -> bool {
+        self.has_preambles || self.lacks_dates() || self.needs_first_history()
+    }
+
+    fn needs_first_history(&self) -> bool {
+        self.needs_history_at_once && self.founding != Founding::Over
+    }
+
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
     /// proposed.
     fn can_upgrade(&self) -> bool {
@@ -347,18 +362,12 @@ impl CommandVersions {
             self.unblock_commands_if_due(cx, log_time, has_unapplied_noop);
         }
         if reads.is_holding() && !self.delays_first_command() && cx.raft.commit() >= self.proposed_at {
-            reads.release_held_reads(cx);
+            reads.release_held_reads(cx, log_time);
         }
     }
 
-    pub(super) fn on_role_change(
-        &mut self,
-        cx: &mut PartContext<'_>,
-        reads: &mut ReadIndexRequests,
-        change: &RoleChange,
-    ) {
+    pub(super) fn on_role_change(&mut self, reads: &mut ReadIndexRequests, change: &RoleChange) {
         self.leader_changed();
-        reads.release_held_reads(cx);
         let is_first = self.has_preambles || self.lacks_dates() || self.in_use == Versions::default();
         let waits = change.role == Role::Leader && is_first && self.needs_answers();
         if waits && self.has_preambles {
@@ -456,8 +465,7 @@ impl CommandVersions {
 
     /// Lets commands pass once the version is decided or the time for that is over, or if they are not the first ones.
     fn unblock_commands_if_due(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, has_unapplied_noop: bool) {
-        let needs_history = self.needs_history_at_once && self.founding != Founding::Over;
-        let insists = self.has_preambles || self.lacks_dates() || needs_history;
+        let insists = self.insists_on_revision();
         if insists && has_unapplied_noop && cx.service().applies_entries() {
             // Commands and reads wait for the no-op anyway, and the version cannot be raised before.
             self.first_waits_until = cx.now.after(self.first_wait_max);
@@ -474,7 +482,7 @@ impl CommandVersions {
             // A new group must not begin by the old rules only because a member is slow, if it has a database, is supervised, or gives out
             // ids. If that member has an older build, it applies nothing until it is upgraded.
             if insists && self.is_unused && !is_decided && !has_unapplied_noop {
-                if needs_history {
+                if self.needs_first_history() {
                     self.needs.add(Needs::HISTORY);
                 }
                 self.raise_revision_without_silent(cx);

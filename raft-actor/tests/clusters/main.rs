@@ -33,6 +33,7 @@ mod on_disk_contract;
 mod on_loaded;
 mod outbox_workers;
 mod provider_limits;
+mod query_time;
 mod rejoin;
 mod released;
 mod replicated_actors;

@@ -236,6 +236,10 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
         self.0.state.contents.tables.iter().map(|table| table.version()).max().unwrap_or(0)
     }
 
+    fn queries_read_time() -> bool {
+        T::any_query_reads_time()
+    }
+
     fn needs_date_and_random() -> bool {
         T::any_needs_date_and_random()
     }

@@ -42,6 +42,8 @@ pub trait EntityTypes: Clone + Default + Serialize + DeserializeOwned + Send + S
     #[doc(hidden)]
     fn any_needs_date_and_random() -> bool;
     #[doc(hidden)]
+    fn any_query_reads_time() -> bool;
+    #[doc(hidden)]
     fn handle(key: &str, command: Self::Command, turn: &mut Turn<'_, '_>) -> Result<Self::Response, Refusal>;
     #[doc(hidden)]
     fn passes_low_disk(command: &Self::Command) -> bool;
@@ -186,6 +188,10 @@ macro_rules! entities {
 
                 fn any_needs_date_and_random() -> bool {
                     $(<$entity as __support::StateMachine>::needs_date_and_random())||+
+                }
+
+                fn any_query_reads_time() -> bool {
+                    $(<$entity as __support::StateMachine>::queries_read_time())||+
                 }
 
                 fn handle(

@@ -75,6 +75,7 @@ fn judge(changes: &[Change]) -> StartDecision {
             is_in_memory: true,
             can_fork: true,
             needs_dates: false,
+            queries_read_time: false,
             forgets_records: false,
             declaration: Default::default(),
             actors: None,

@@ -166,7 +166,8 @@ impl Member {
         self.log_time.leader_changed(change.noop, change.now);
         self.leader_has = LogIndex::ZERO;
         self.proposals.on_role_change(change);
-        self.versions.on_role_change(cx, &mut self.reads, change);
+        self.reads.on_role_change(cx);
+        self.versions.on_role_change(&mut self.reads, change);
         self.commit_notices.on_role_change();
         self.precedence.repeat_soon();
         self.parts.on_role_change(change);

@@ -376,7 +376,8 @@ impl Member {
                 incoming::refuse(cx, origin, &forward, crate::envelope::ForwardError::NotLeader { leader: None })
             }
             ForwardKind::ReadIndex | ForwardKind::LeaseReadIndex => {
-                self.reads.reply_read_index(cx, &self.links.handles.queue, &mut self.pending, origin, &forward);
+                let queue = &self.links.handles.queue;
+                self.reads.reply_read_index(cx, queue, &self.log_time, &mut self.pending, origin, &forward);
             }
             ForwardKind::Write | ForwardKind::Read | ForwardKind::LeaseRead | ForwardKind::ReadLocal => {
                 let batch = incoming::accept_from_node(cx, &self.links.handles.queue, &self.proposals, origin, forward);

@@ -116,7 +116,7 @@ impl Member {
             speed: OwnSpeed::new(&setup.raft, Arc::clone(&setup.log_counters)),
             precedence: PrecedenceReporter::default(),
             log_time: LogTime::from_setup(&setup),
-            reads: ReadIndexRequests::new(&setup.links.streams.clock),
+            reads: ReadIndexRequests::new(&setup),
             space_usage: Arc::default(),
             leader_has: LogIndex::ZERO,
             first_leader: None,
@@ -229,6 +229,9 @@ impl Member {
             self.work(turn);
             self.log_time.record_if_due(context!(self, turn));
             self.work(turn);
+            if self.reads.awaits_time() {
+                self.advance_time_for_reads(turn);
+            }
         }
         let cx = context!(self, turn);
         if self.speed.measure(cx, &self.machine.progress) {

@@ -27,6 +27,7 @@ impl Member {
             Order::Propose(OwnEntry::Alarm(due)) if self.proposals.are_rehearsed(&self.versions) => {
                 self.parts.rehearsals().add_alarm(due)
             }
+            Order::Propose(OwnEntry::Time) if self.versions.awaits_first_version() => {}
             Order::Rehearse => self.advance_rehearsals(turn),
             Order::Dispatch(request) => self.dispatch(request, turn),
             Order::ParkForRetry(request) => self.parts.forwarding().park_for_retry(cx, request),
@@ -154,11 +155,18 @@ impl Member {
             LeaderRequest::Read { waiting, by_lease } => {
                 let id = ReadId(cx.next_id());
                 self.pending.ask(id, waiting);
-                self.reads.request_read_index(cx, id, by_lease);
+                self.reads.request_read_index(cx, &self.log_time, id, by_lease);
             }
             LeaderRequest::Change(change) => self.parts.changes().begin(cx, change),
             LeaderRequest::Transfer(transfer) => self.parts.leadership().begin(cx, transfer),
         }
+    }
+
+    #[cold]
+    pub(super) fn advance_time_for_reads(&mut self, turn: &mut Turn) {
+        let is_rehearsing = self.parts.rehearsals().is_asked;
+        self.reads.advance_time(context!(self, turn), &self.log_time, &self.pending, is_rehearsing);
+        self.work(turn);
     }
 
     /// Proposes the commands of callers. Returns them if this leader cannot take them at the moment.

@@ -76,7 +76,7 @@ impl Member {
     fn after_step(&mut self, before: Option<StateBeforeStep>, turn: &mut Turn) {
         let links = &self.links;
         let effects = turn.effects.as_slice();
-        if self.reads.lease.is_in_use(&self.raft) {
+        if self.reads.publishes_lease(&self.raft) {
             let cx = context!(self, turn);
             self.reads.lease.publish(cx, &self.links.handles.queue);
         }

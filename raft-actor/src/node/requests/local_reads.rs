@@ -1,7 +1,7 @@
 //! Keeps local reads from a state that is behind what this member has shown, or should know. It treats them as lease reads meanwhile, so
 //! they wait for a leader within their timeout.
 //!
-//! After its start, a member first has to [catch up](super::catch_up).
+//! After its start, a member first has to [catch up](crate::catch_up).
 //!
 //! The leader answers a standby's queries from its own state, and the standby then takes charge with an older snapshot. So its state
 //! is behind until it has passed a read barrier that began after the leader's last answer. A barrier is

@@ -26,6 +26,7 @@ mod new_sessions;
 pub(super) mod pending;
 mod preambles;
 pub(super) mod proposals;
+mod read_time;
 pub(super) mod reads;
 pub(super) mod rehearsals;
 mod reply_timeouts;

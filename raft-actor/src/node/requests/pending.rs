@@ -95,6 +95,11 @@ impl PendingRequests {
         self.asked.insert(id, waiting);
     }
 
+    /// Returns whether these reads still wait for their read index.
+    pub(crate) fn is_asked(&self, id: ReadId) -> bool {
+        self.asked.contains_key(&id)
+    }
+
     /// Adds the request of another node for a read index.
     pub(crate) fn add_read_index_request(&mut self, id: ReadId, waiting: WaitingCallers) {
         self.ask(id, waiting);

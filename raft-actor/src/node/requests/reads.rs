@@ -1,28 +1,42 @@
 //! Linearizable reads (§8, dissertation 6.4): the core confirms a read index, and the state machine answers once it
 //! has applied the log through that index. The callers wait in [`pending`](super::pending) meanwhile.
 
-use raft_actor_core::{Input, NodeId, ReadId, ReadKind};
+use raft_actor_core::{Input, NodeId, Raft, ReadId, ReadKind};
 
 use super::incoming;
 use super::leader_request::LeaderRequest;
 use super::pending::PendingRequests;
+use super::read_time::{self, HeldRead, ReadsAwaitingTime};
 use crate::callers::Failure;
-use crate::clock::Clock;
 use crate::envelope::{Forward, ForwardKind};
 use crate::handle::ClientQueue;
+use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
 use crate::node::time::lease::LeasePublisher;
+use crate::node::time::log_time::LogTime;
 
 /// Asks the core for read indexes, with the lease where that is allowed.
 pub(in crate::node) struct ReadIndexRequests {
     pub(in crate::node) lease: LeasePublisher,
     /// The reads that wait for a new leader's migrations, each with whether it may use the lease. `None` if reads need not wait.
     held: Option<Vec<(ReadId, bool)>>,
+    /// `None` unless the state machine's queries read the time.
+    awaiting_time: Option<Box<ReadsAwaitingTime>>,
 }
 
 impl ReadIndexRequests {
-    pub(in crate::node) fn new(clock: &Clock) -> Self {
-        Self { lease: LeasePublisher::new(clock), held: None }
+    pub(in crate::node) fn new(setup: &MemberSetup) -> Self {
+        Self {
+            lease: LeasePublisher::new(&setup.links.streams.clock),
+            held: None,
+            awaiting_time: setup.start.queries_read_time.then(Box::default),
+        }
+    }
+
+    /// Returns whether callers' threads have to learn of the lease. A read that needs the time passes through the node.
+    #[inline]
+    pub(in crate::node) fn publishes_lease(&self, raft: &Raft) -> bool {
+        self.lease.is_in_use(raft) && self.awaiting_time.is_none()
     }
 
     /// Lets further reads wait until they are [released](Self::release_held_reads).
@@ -36,10 +50,25 @@ impl ReadIndexRequests {
 
     /// Asks the core for the read index. The requests arrived before this turn read the clock. So if the lease is valid at
     /// that time, these requests may rely on it.
-    pub(in crate::node) fn request_read_index(&mut self, cx: &mut PartContext<'_>, id: ReadId, by_lease: bool) {
+    pub(in crate::node) fn request_read_index(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &LogTime,
+        id: ReadId,
+        by_lease: bool,
+    ) {
         if let Some(held) = &mut self.held {
-            return held.push((id, by_lease));
+            held.push((id, by_lease));
+        } else if let Some(awaiting) = &mut self.awaiting_time
+            && read_time::must_wait(cx, log_time, cx.now)
+        {
+            awaiting.push(HeldRead { id, by_lease, arrived_at: cx.now });
+        } else {
+            self.ask_core(cx, id, by_lease);
         }
+    }
+
+    fn ask_core(&mut self, cx: &mut PartContext<'_>, id: ReadId, by_lease: bool) {
         let kind = if by_lease && self.may_use_lease(cx) { ReadKind::ByLease } else { ReadKind::AskNearest };
         cx.input(Input::Read { id, kind });
     }
@@ -49,10 +78,40 @@ impl ReadIndexRequests {
     }
 
     /// Asks the core for the read index of the reads that have [waited](crate::node::versions) for a new leader's migrations.
-    pub(in crate::node) fn release_held_reads(&mut self, cx: &mut PartContext<'_>) {
+    pub(in crate::node) fn release_held_reads(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime) {
         for (id, by_lease) in self.held.take().into_iter().flatten() {
-            self.request_read_index(cx, id, by_lease);
+            self.request_read_index(cx, log_time, id, by_lease);
         }
+    }
+
+    /// Passes all reads that wait here to the core, which refuses them because this member has lost its leadership.
+    pub(in crate::node) fn on_role_change(&mut self, cx: &mut PartContext<'_>) {
+        let awaiting_time = self.awaiting_time.as_mut().map(|awaiting| awaiting.take_all()).unwrap_or_default();
+        let held = self.held.take().into_iter().flatten();
+        for (id, by_lease) in held.chain(awaiting_time.into_iter().map(|read| (read.id, read.by_lease))) {
+            self.ask_core(cx, id, by_lease);
+        }
+    }
+
+    #[inline]
+    pub(in crate::node) fn awaits_time(&self) -> bool {
+        self.awaiting_time.as_ref().is_some_and(|awaiting| !awaiting.is_empty())
+    }
+
+    /// Continues the reads for which the [time](read_time) is late enough, and moves it on for the others.
+    pub(in crate::node) fn advance_time(
+        &mut self,
+        cx: &mut PartContext<'_>,
+        log_time: &LogTime,
+        pending: &PendingRequests,
+        is_rehearsing: bool,
+    ) {
+        let Some(mut awaiting) = self.awaiting_time.take() else { return };
+        while let Some(read) = awaiting.pop_due(cx, log_time, pending) {
+            self.ask_core(cx, read.id, read.by_lease);
+        }
+        awaiting.record_time_if_needed(cx, is_rehearsing);
+        self.awaiting_time = Some(awaiting);
     }
 
     /// Tells a follower the read index for its reads.
@@ -60,6 +119,7 @@ impl ReadIndexRequests {
         &mut self,
         cx: &mut PartContext<'_>,
         queue: &ClientQueue,
+        log_time: &LogTime,
         pending: &mut PendingRequests,
         origin: NodeId,
         forward: &Forward,
@@ -69,11 +129,13 @@ impl ReadIndexRequests {
         let id = ReadId(cx.next_id());
         pending.add_read_index_request(id, waiting);
         let by_lease = forward.kind == ForwardKind::LeaseReadIndex && self.may_use_lease(cx);
+        let must_wait =
+            self.is_holding() || (self.awaiting_time.is_some() && read_time::must_wait(cx, log_time, cx.now));
         match forward.term {
-            Some(term) if !by_lease && !self.is_holding() => {
+            Some(term) if !by_lease && !must_wait => {
                 cx.input(Input::Read { id, kind: ReadKind::ForFollower { from: origin, term } })
             }
-            Some(_) | None => self.request_read_index(cx, id, by_lease),
+            Some(_) | None => self.request_read_index(cx, log_time, id, by_lease),
         }
     }
 }

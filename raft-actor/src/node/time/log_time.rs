@@ -27,6 +27,8 @@ pub(crate) struct LogTime {
     last_command: LogIndex,
     /// The end of the last snapshot that the state machine has loaded.
     loaded_through: LogIndex,
+    /// The log time of the state machine's state.
+    applied_time: Duration,
     /// The last time stamp that this leader has put into the log.
     stamped_ms: Option<u64>,
     /// When each member was last sent a reading, on its present connection.
@@ -49,6 +51,7 @@ impl LogTime {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
             last_command: applied,
             loaded_through: applied,
+            applied_time: Duration::from_millis(time_ms),
             stamped_ms: None,
             readings_sent: LiteMap::new(),
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
@@ -101,7 +104,15 @@ impl LogTime {
 
     /// The state machine has applied the log through `through`, and its log time is `time_ms`.
     fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
-        self.clock.applied(through, self.last_command.min(through), Duration::from_millis(time_ms), now);
+        self.applied_time = Duration::from_millis(time_ms);
+        self.clock.applied(through, self.last_command.min(through), self.applied_time, now);
+    }
+
+    /// Returns whether this leader's state may have a time of more than `lag_max` before that moment. Before the first command, nothing can
+    /// have expired.
+    pub(crate) fn applied_lags(&self, moment: Time, lag_max: Duration) -> bool {
+        let Some(time) = self.leader_time(moment) else { return true };
+        self.has_commands() && time.saturating_sub(self.applied_time) > lag_max
     }
 
     /// The state machine has loaded a snapshot, whose log time is `time_ms`. Any of its entries may be a command.

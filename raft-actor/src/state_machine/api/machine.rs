@@ -146,10 +146,21 @@ pub trait StateMachine: Snapshot + Send + 'static {
     fn query(&self, query: Self::Query) -> Self::Answer;
 
     /// Answers a query that needs the index or the log time of the state. The framework calls this method for every
-    /// query, and by default it calls [`query`](Self::query).
+    /// query, and by default it calls [`query`](Self::query). If it needs the present time, and not that of the last entry, also implement
+    /// [`queries_read_time`](Self::queries_read_time).
     fn query_at(&self, ctx: &QueryContext, query: Self::Query) -> Self::Answer {
         let _ = ctx;
         self.query(query)
+    }
+
+    /// Returns whether a query decides by [`QueryContext::time`], for example whether a token has expired. `#[handlers]` implements this if a
+    /// query calls `ctx.time()`, or passes its context on. A state machine that wraps another one has to pass it on.
+    ///
+    /// A linearizable read or a lease read then sees a time of at most 0.1 s before its arrival at the leader. If no entry has such a time, the
+    /// leader first commits a timestamp, which all reads of the next 0.1 s share. While a release pauses the writes, that time is 1 s.
+    /// While the leader's disk is full, the log time stands still, for commands and for queries.
+    fn queries_read_time() -> bool {
+        false
     }
 
     /// Returns a number for the part of the state that answers this query, such as the hash of a key. A waiting read with a topic runs

@@ -80,8 +80,9 @@ impl QueryContext {
         self.index
     }
 
-    /// Returns the [log time](crate::ApplyContext::time) of the last applied entry. Only entries move it on, so it lags
-    /// in an idle group. To act at a certain time, use an [alarm](crate::StateMachine::alarm).
+    /// Returns the [log time](crate::ApplyContext::time) of the last applied entry. In a linearizable read or a lease read, that is
+    /// [recent](crate::StateMachine::queries_read_time) if the actor has `#[handlers]`, or if the state machine asks for it. Otherwise it lags in an
+    /// idle group. To act at a certain time, use an [alarm](crate::StateMachine::alarm).
     pub const fn time(&self) -> Duration {
         self.time
     }

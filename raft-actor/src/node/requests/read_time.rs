@@ -1,0 +1,77 @@
+//! Lets a read wait for a recent log time, if the state machine's [queries read it](crate::StateMachine::queries_read_time).
+//!
+//! Only entries move the time of a state on, so a query in an idle group would take a token for valid that expired long ago. The leader
+//! therefore asks for a read index only once its own state has a time of at most [`LAG_MAX`] before the read's arrival. The read index is
+//! not below what the leader has applied, so the state that answers has that time too, on any member. The query sees a committed time and no
+//! member's own count, so no later read or command sees an earlier one.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use raft_actor_core::{ReadId, Time};
+
+use super::pending::PendingRequests;
+use super::proposals::{self, OwnEntry};
+use crate::node::context::{Order, PartContext};
+use crate::node::snapshots::disk_space;
+use crate::node::time::log_time::LogTime;
+
+/// How far the time of a query may lie before the arrival of its read. Reads cause at most one entry in this time.
+const LAG_MAX: Duration = Duration::from_millis(100);
+/// The same while the state passes to another build. The switch waits until the standbys report that they have reached the end of the log.
+const LAG_MAX_IN_PAUSE: Duration = Duration::from_secs(1);
+
+/// The reads that wait at a leader for a later time, oldest first.
+#[derive(Default)]
+pub(super) struct ReadsAwaitingTime(VecDeque<HeldRead>);
+
+pub(super) struct HeldRead {
+    pub(super) id: ReadId,
+    pub(super) by_lease: bool,
+    pub(super) arrived_at: Time,
+}
+
+/// Returns whether a read that has arrived at this moment has to wait. Reads continue while the time cannot move on: at a leader that has
+/// halted, and on a full disk, where the log time stands still for commands too.
+pub(super) fn must_wait(cx: &PartContext<'_>, log_time: &LogTime, arrived_at: Time) -> bool {
+    let lag_max = if cx.condition.builds.holds_commands { LAG_MAX_IN_PAUSE } else { LAG_MAX };
+    cx.is_leader()
+        && log_time.applied_lags(arrived_at, lag_max)
+        && cx.service().applies_entries()
+        && !disk_space::is_full(cx)
+}
+
+impl ReadsAwaitingTime {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn push(&mut self, read: HeldRead) {
+        self.0.push_back(read);
+    }
+
+    /// Returns the next read that need not wait any longer. Its callers may have given up.
+    pub(super) fn pop_due(
+        &mut self,
+        cx: &PartContext<'_>,
+        log_time: &LogTime,
+        pending: &PendingRequests,
+    ) -> Option<HeldRead> {
+        let oldest = self.0.front()?;
+        let is_due = !pending.is_asked(oldest.id) || !must_wait(cx, log_time, oldest.arrived_at);
+        if is_due { self.0.pop_front() } else { None }
+    }
+
+    pub(super) fn take_all(&mut self) -> VecDeque<HeldRead> {
+        std::mem::take(&mut self.0)
+    }
+
+    /// Proposes an entry with the time, unless other entries are on their way, which bring one. An entry would also make a rehearsal begin
+    /// again, so that frequent reads could keep a slow command out of the log for ever.
+    pub(super) fn record_time_if_needed(&self, cx: &mut PartContext<'_>, is_rehearsing: bool) {
+        let is_idle = !is_rehearsing && cx.raft.applied() == cx.raft.log().last().index;
+        if !self.is_empty() && is_idle && proposals::may_propose_own(cx) {
+            cx.order(Order::Propose(OwnEntry::Time));
+        }
+    }
+}
