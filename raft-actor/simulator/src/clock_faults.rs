@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_actor::Settings;
 use raft_actor::consensus::{LeaseReadSettings, NodeId};
+use raft_actor::internal::clock::TimeSource;
 
 use super::event_loop::{Engine, node_index};
 use super::faults::FaultKind;
@@ -31,6 +32,18 @@ const EXTREME_PARTS: u32 = 700_000;
 const RATE_UNBOUNDED: std::ops::Range<u64> = 500_000..2_000_000;
 /// Range of clock jumps in runs without a limit on clock errors, in microseconds.
 const JUMP_US_UNBOUNDED: std::ops::Range<u64> = 1_000..10_001_000;
+
+/// How far two calendars may differ and still agree, as the manual says.
+const CALENDAR_OFFSET_MAX: Duration = Duration::from_secs(5);
+
+/// Returns whether no majority of the voters' calendars agrees with this one, but a majority agrees with another.
+fn is_outvoted(calendar: Duration, voters: &[Duration]) -> bool {
+    let has_majority = |own: Duration| {
+        let agreeing = voters.iter().filter(|other| other.abs_diff(own) <= CALENDAR_OFFSET_MAX);
+        2 * agreeing.count() > voters.len()
+    };
+    !has_majority(calendar) && voters.iter().copied().any(has_majority)
+}
 
 impl ClockErrorBound {
     /// Chooses at random how much of the allowed error is drift, and how much is left for jumps.
@@ -76,6 +89,14 @@ impl Engine {
         }
     }
 
+    /// Returns whether this leader has to hand over because of its calendar. The jump or drift of a clock stays in its calendar after the
+    /// fault has ended, and a leader compares calendars only at intervals. So it may rightly hand over when all else is mended.
+    pub(super) fn has_wrong_calendar(&self, leader: NodeId) -> bool {
+        let calendar = |id: NodeId| self.node(id).clock.calendar_since_1970();
+        let voters = Vec::from_iter(self.voters().into_iter().map(calendar));
+        self.setup.machine.needs_dates() && is_outvoted(calendar(leader), &voters)
+    }
+
     /// Makes a clock jump, unless clock errors are limited and it has jumped recently.
     pub(super) fn inject_clock_jump(&mut self, victim: NodeId, die: u64) {
         let by_us = match self.setup.clock_bound {
@@ -106,5 +127,28 @@ impl Engine {
         self.tally.add(FaultKind::ClockDrift, u64::from(self.is_up(victim) && !is_right));
         self.node_mut(victim).broken.rate.activate(fault, rate);
         self.apply_clock_rate(victim);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// In all other cases, a change of the leader after the faults is still a violation.
+    #[test]
+    fn only_a_leader_against_a_majority_may_hand_over() {
+        for (seconds, expected) in [
+            (&[100, 100, 100][..], false),
+            (&[105, 100, 100], false),
+            (&[106, 100, 100], true),
+            (&[100, 106, 106], true),
+            (&[100, 100, 200], false),
+            (&[100, 200, 300], false),
+            (&[100, 200], false),
+            (&[100], false),
+        ] {
+            let voters = Vec::from_iter(seconds.iter().copied().map(Duration::from_secs));
+            assert_eq!(is_outvoted(voters[0], &voters), expected, "{seconds:?}");
+        }
     }
 }

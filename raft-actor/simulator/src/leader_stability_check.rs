@@ -48,6 +48,10 @@ impl Engine {
         self.begin_fault_free_period();
         let peace = timeout * STABLE_TIMEOUTS;
         if self.run_until(peace, |sim| sim.agreed_leader() != leadership)? {
+            if leadership.is_some_and(|(_, leader)| self.has_wrong_calendar(leader)) {
+                self.group_mut().calm = None;
+                return Ok(());
+            }
             let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
             let what =
                 format!("the leadership {leadership:?} was disturbed although nothing is broken: {}", state.join("; "));
@@ -96,7 +100,7 @@ impl Engine {
             sim.agreed_leader().is_some() && sim.observed_state(lonely).is_some_and(|seen| seen.applied >= goal)
         })?;
         let after = self.agreed_leader();
-        if after != Some(before) {
+        if after != Some(before) && !self.has_wrong_calendar(before.1) {
             let what = format!("n{lonely} was cut off for a while and has returned: {before:?} has become {after:?}");
             return Err(Violation { invariant: "terms_rise_for_a_reason", node: Some(lonely), what });
         }
