@@ -1,10 +1,14 @@
 //! The time that state machines see, across restarts and changes of the leader in an idle group.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Settings};
 use raft_actor::{ApplyContext, QueryContext, StateMachine};
-use raft_simulator::{Outcome, Sim, SimCluster, Violation};
+use raft_simulator::{
+    EndedRequest, Faults, Outcome, Request, Sim, SimCluster, SimRng, StartedRequest, Violation, Workload,
+};
+use raft_tests::length::scaled;
 use serde::{Deserialize, Serialize};
 
 use crate::support::{ScriptResult, ms, settings};
@@ -141,4 +145,70 @@ fn log_time_does_not_jump_after_slow_leader_dies() {
         sim.heal_network();
         Ok(())
     });
+}
+
+/// Gives the log time to commands and to queries.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Stopwatch {}
+
+impl StateMachine for Stopwatch {
+    type Command = ();
+    type Response = Duration;
+    type Query = ();
+    type Answer = Duration;
+
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, (): ()) -> Duration {
+        ctx.time()
+    }
+
+    fn query(&self, (): ()) -> Duration {
+        Duration::ZERO
+    }
+
+    fn query_at(&self, ctx: &QueryContext, (): ()) -> Duration {
+        ctx.time()
+    }
+
+    fn queries_read_time() -> bool {
+        true
+    }
+}
+
+/// Writes until one write is applied, and then only reads. No request may get an earlier time than one that ended before it began.
+#[derive(Default)]
+struct TimeReaders {
+    first: Option<Duration>,
+    latest: Duration,
+    latest_at_call: BTreeMap<u64, Duration>,
+}
+
+impl Workload<Stopwatch> for TimeReaders {
+    fn next(&mut self, _: usize, _: &mut SimRng) -> Request<(), ()> {
+        if self.first.is_some() { Request::Read(()) } else { Request::Write(()) }
+    }
+
+    fn called(&mut self, call: &StartedRequest<'_, Stopwatch>) {
+        self.latest_at_call.insert(call.request, self.latest);
+    }
+
+    fn returned(&mut self, ended: &EndedRequest<'_, Stopwatch>) -> Result<(), String> {
+        let before = self.latest_at_call.remove(&ended.request).unwrap_or_default();
+        let (Outcome::Applied(time) | Outcome::Answered(time)) = ended.outcome else { return Ok(()) };
+        self.first.get_or_insert(*time);
+        self.latest = self.latest.max(*time);
+        if *time < before { Err(format!("the time went back from {before:?} to {time:?}")) } else { Ok(()) }
+    }
+
+    fn finished(&mut self) -> Result<(), String> {
+        let passed = self.latest - self.first.unwrap_or_default();
+        if passed < ms(1_000) { Err(format!("the reads have seen only {passed:?} pass")) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn time_of_queries_moves_on_without_writes_and_never_back_amid_faults() {
+    for seed in 0..scaled(20).max(2) {
+        let cluster = SimCluster::<Stopwatch>::of(3 + seed % 2 * 2).faults(Faults::all()).fault_duration(ms(20_000));
+        cluster.run(seed, TimeReaders::default()).unwrap_or_else(|failure| panic!("{failure}"));
+    }
 }

@@ -23,6 +23,7 @@ mod office;
 mod outside;
 mod panic_costs;
 mod panics;
+mod query_time;
 mod remote_clients;
 mod results;
 mod storms;

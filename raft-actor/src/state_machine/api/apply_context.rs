@@ -106,7 +106,7 @@ impl ApplyContext<'_> {
     /// Log time [can fall behind](crate::manual::reference::limits#how-exact-log-time-is). To limit the loss in a power failure,
     /// the leader also writes a timestamp when the group has been idle for 1, 2, 4, 8 minutes, and so on. So if all nodes of an
     /// idle group keep crashing within a minute, no timestamp is written, and its timers may never fire. In a quiescent group,
-    /// these timestamps may be late by up to `rest_ms_max` (30 s by default).
+    /// these timestamps may be late by up to `rest_ms_max` (30 s by default). A [read](crate::StateMachine::queries_read_time) may cause one too.
     ///
     /// A clean shutdown saves the log time, so timers fire even if you restart all nodes every few seconds. The leader writes a
     /// timestamp, unless its disk is nearly full. While a timer or an alarm is pending, a follower that stops asks the leader for a
