@@ -89,12 +89,12 @@ impl Engine {
         }
     }
 
-    /// Returns whether this leader has to hand over because of its calendar. The jump or drift of a clock stays in its calendar after the
+    /// Returns whether this voter must not lead because of its calendar. The jump or drift of a clock stays in its calendar after the
     /// fault has ended, and a leader compares calendars only at intervals. So it may rightly hand over when all else is mended.
-    pub(super) fn has_wrong_calendar(&self, leader: NodeId) -> bool {
+    pub(super) fn has_wrong_calendar(&self, voter: NodeId) -> bool {
         let calendar = |id: NodeId| self.node(id).clock.calendar_since_1970();
         let voters = Vec::from_iter(self.voters().into_iter().map(calendar));
-        self.setup.machine.needs_dates() && is_outvoted(calendar(leader), &voters)
+        self.setup.machine.needs_dates() && is_outvoted(calendar(voter), &voters)
     }
 
     /// Makes a clock jump, unless clock errors are limited and it has jumped recently.

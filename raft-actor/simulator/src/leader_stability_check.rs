@@ -19,6 +19,10 @@ const HAND_OVERS_MAX: u64 = 1;
 
 const CALM: &str = "all members follow one leader after the faults";
 
+fn is_about_the_leadership(violation: &Violation) -> bool {
+    matches!(violation.invariant, "leads_in_peace" | "terms_rise_for_a_reason")
+}
+
 impl Engine {
     /// Waits until all members follow a leader, in runs without faults. From then on, requests must be answered
     /// promptly.
@@ -35,6 +39,19 @@ impl Engine {
 
     /// Checks that heartbeats preserve the leadership: no member campaigns while it hears a leader (§5.2).
     pub(super) fn check_stable_leader(&mut self, limit: Duration) -> Result<(), Violation> {
+        let leader = self.await_calm_leader(limit)?;
+        let outcome = self.check_peace(limit);
+        // Such a leader has to hand over once. Its successor has a right calendar, and gets no exception.
+        let has_wrong_calendar = leader.is_some_and(|leader| self.has_wrong_calendar(leader));
+        if has_wrong_calendar && outcome.as_ref().is_err_and(is_about_the_leadership) {
+            self.group_mut().calm = None;
+            self.await_calm_leader(limit)?;
+            return self.check_peace(limit);
+        }
+        outcome
+    }
+
+    fn await_calm_leader(&mut self, limit: Duration) -> Result<Option<NodeId>, Violation> {
         let timeout = self.election_timeout_max();
         let follow = |sim: &mut Self| sim.check(limit, CALM, |sim| sim.followed_leader().is_some());
         follow(self)?;
@@ -44,14 +61,14 @@ impl Engine {
         self.await_machines_caught_up(limit)?;
         follow(self)?;
         self.await_selected_leader(limit)?;
+        Ok(self.leader())
+    }
+
+    fn check_peace(&mut self, limit: Duration) -> Result<(), Violation> {
         let leadership = self.agreed_leader();
         self.begin_fault_free_period();
-        let peace = timeout * STABLE_TIMEOUTS;
+        let peace = self.election_timeout_max() * STABLE_TIMEOUTS;
         if self.run_until(peace, |sim| sim.agreed_leader() != leadership)? {
-            if leadership.is_some_and(|(_, leader)| self.has_wrong_calendar(leader)) {
-                self.group_mut().calm = None;
-                return Ok(());
-            }
             let state: Vec<String> = self.running().iter().map(ToString::to_string).collect();
             let what =
                 format!("the leadership {leadership:?} was disturbed although nothing is broken: {}", state.join("; "));
@@ -100,7 +117,7 @@ impl Engine {
             sim.agreed_leader().is_some() && sim.observed_state(lonely).is_some_and(|seen| seen.applied >= goal)
         })?;
         let after = self.agreed_leader();
-        if after != Some(before) && !self.has_wrong_calendar(before.1) {
+        if after != Some(before) {
             let what = format!("n{lonely} was cut off for a while and has returned: {before:?} has become {after:?}");
             return Err(Violation { invariant: "terms_rise_for_a_reason", node: Some(lonely), what });
         }
@@ -165,6 +182,7 @@ impl Engine {
     /// Returns the [followed leader](Self::followed_leader), unless it has to hand over.
     fn agreed_leader(&self) -> Option<(Term, NodeId)> {
         let selected = self.selected_leader().filter(|selected| self.intact_servers().contains(selected));
+        let selected = selected.filter(|selected| !self.has_wrong_calendar(*selected));
         self.followed_leader().filter(|(_, leader)| selected.is_none_or(|selected| selected == *leader))
     }
 

@@ -58,8 +58,11 @@ pub(crate) fn drops_blank(call: &[u8], defaults: &BTreeSet<FieldId>, reread: Rer
         let is_needed = !field.blank_names.is_empty() && !defaults.contains(id);
         is_needed && kept.get(id).map_or(0, |kept| kept.count) < field.count
     });
-    // A field that is read under another name, as with an alias, makes a difference.
-    missing.len() > count_probes(call) || missing.values().any(|field| field.makes_no_difference(call, &whole, reread))
+    // A field that is read under another name, as with an alias, makes a difference. But so does a field of another struct with the same
+    // name, so a probe proves nothing if such a field is kept.
+    let may_be_dropped =
+        |(id, field): (&FieldId, &Field)| kept.contains_key(id) || field.makes_no_difference(call, &whole, reread);
+    missing.len() > count_probes(call) || missing.iter().any(may_be_dropped)
 }
 
 fn count_probes(call: &[u8]) -> usize {

@@ -6,6 +6,7 @@
 )]
 
 mod clocks;
+mod foundings;
 mod stored;
 mod timers;
 mod upgrades;

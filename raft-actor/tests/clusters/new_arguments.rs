@@ -16,8 +16,18 @@ fn is_yes(value: &bool) -> bool {
     *value
 }
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Sender {
+    notify: bool,
+}
+
 mod old {
     use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    pub(crate) struct Receiver {
+        id: u64,
+    }
 
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind")]
@@ -38,6 +48,10 @@ mod old {
             (copies, sign)
         }
 
+        fn forward(&mut self, _from: Sender, _to: Receiver) {
+            self.calls += 1;
+        }
+
         fn delete(&mut self, _selection: Selection) {
             self.calls += 1;
         }
@@ -50,6 +64,13 @@ mod old {
 
 mod new {
     use super::*;
+
+    #[derive(Serialize, Deserialize)]
+    pub(crate) struct Receiver {
+        pub(crate) id: u64,
+        #[serde(default = "yes", skip_serializing_if = "is_yes")]
+        pub(crate) notify: bool,
+    }
 
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind")]
@@ -78,6 +99,10 @@ mod new {
         ) -> (u64, bool) {
             self.calls += 1;
             (copies, sign)
+        }
+
+        fn forward(&mut self, _from: Sender, _to: Receiver) {
+            self.calls += 1;
         }
 
         fn delete(&mut self, _selection: Selection) {
@@ -117,6 +142,8 @@ async fn blank_new_argument_is_refused_unless_it_is_the_default() {
     assert!(matches!(refused, Err(WriteError::UnknownToLeader { .. })), "{refused:?}");
     let refused = standby.delete(drafts(Some(Vec::new()))).await;
     assert!(matches!(refused, Err(WriteError::UnknownToLeader { .. })), "{refused:?}");
+    let refused = standby.forward(Sender { notify: false }, new::Receiver { id: 1, notify: false }).await;
+    assert!(matches!(refused, Err(WriteError::UnknownToLeader { .. })), "another struct has that name: {refused:?}");
     let refused = standby.calls(0, Some(0)).await;
     assert!(matches!(refused, Err(ReadError::UnknownToLeader { .. })), "{refused:?}");
 

@@ -20,12 +20,17 @@ const LIFETIME: Duration = Duration::from_secs(5);
 #[derive(Default)]
 struct Logins {
     ends: BTreeMap<u64, Duration>,
+    notes: Vec<String>,
 }
 
 #[handlers]
 impl Logins {
     fn log_in(&mut self, token: u64, ctx: &mut ApplyContext<'_>) {
         self.ends.insert(token, ctx.time() + LIFETIME);
+    }
+
+    fn note(&mut self, text: String) {
+        self.notes.push(text);
     }
 
     fn is_valid(&self, token: u64, ctx: &QueryContext) -> bool {
@@ -180,5 +185,25 @@ fn frequent_reads_hold_up_no_release() {
             sleep(Duration::from_millis(10)).await;
         }
         assert_ne!(in_charge(), before);
+    });
+}
+
+#[test]
+fn token_expires_on_a_disk_that_takes_no_commands() {
+    in_virtual_time(async {
+        let disk = SimDisk::new(1);
+        disk.set_quota(Some(8 * (64 << 10)));
+        let raft = host(&LocalNetwork::default(), &disk, 1, 1).start(Logins::default()).await.expect("it starts");
+        let fill = async || raft.log_in(7).await.is_ok() && raft.note("x".repeat(1_000)).await.is_ok();
+        while fill().await {
+            while fill().await {
+                sleep(Duration::from_millis(5)).await;
+            }
+            // A snapshot may free some space.
+            sleep(Duration::from_secs(3)).await;
+        }
+        sleep(LIFETIME * 2).await;
+        assert!(!fill().await);
+        assert!(!raft.is_valid(7).await.expect("a timestamp fits"));
     });
 }

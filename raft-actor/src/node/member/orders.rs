@@ -175,8 +175,11 @@ impl Member {
             return Some(batch);
         }
         let cx = context!(self, turn);
-        if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) || self.versions.delays_first_command() {
+        if self.proposals.must_wait(cx, &self.links.handles.queue, &batch) {
             return Some(batch);
+        }
+        if self.versions.delays_first_command() {
+            return self.proposals.refuse_if_full(cx, &self.links.handles.queue, batch);
         }
         if self.versions.has_preambles() {
             batch = self.proposals.prepare_for_database(cx, &self.versions, batch)?;

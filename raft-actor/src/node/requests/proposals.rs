@@ -171,7 +171,7 @@ impl Proposals {
     }
 
     #[inline(always)]
-    pub(super) fn refuse_if_full(
+    pub(in crate::node) fn refuse_if_full(
         &self,
         cx: &mut PartContext<'_>,
         queue: &ClientQueue,

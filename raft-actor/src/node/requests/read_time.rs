@@ -11,7 +11,7 @@ use std::time::Duration;
 use raft_actor_core::{ReadId, Time};
 
 use super::pending::PendingRequests;
-use super::proposals::{self, OwnEntry};
+use super::proposals::OwnEntry;
 use crate::node::context::{Order, PartContext};
 use crate::node::snapshots::disk_space;
 use crate::node::time::log_time::LogTime;
@@ -31,14 +31,10 @@ pub(super) struct HeldRead {
     pub(super) arrived_at: Time,
 }
 
-/// Returns whether a read that has arrived at this moment has to wait. Reads continue while the time cannot move on: at a leader that has
-/// halted, and on a full disk, where the log time stands still for commands too.
+/// Returns whether a read that has arrived at this moment has to wait. If this leader can write no entry, the read times out.
 pub(super) fn must_wait(cx: &PartContext<'_>, log_time: &LogTime, arrived_at: Time) -> bool {
     let lag_max = if cx.condition.builds.holds_commands { LAG_MAX_IN_PAUSE } else { LAG_MAX };
-    cx.is_leader()
-        && log_time.applied_lags(arrived_at, lag_max)
-        && cx.service().applies_entries()
-        && !disk_space::is_full(cx)
+    cx.is_leader() && log_time.applied_lags(arrived_at, lag_max)
 }
 
 impl ReadsAwaitingTime {
@@ -70,7 +66,8 @@ impl ReadsAwaitingTime {
     /// again, so that frequent reads could keep a slow command out of the log for ever.
     pub(super) fn record_time_if_needed(&self, cx: &mut PartContext<'_>, is_rehearsing: bool) {
         let is_idle = !is_rehearsing && cx.raft.applied() == cx.raft.log().last().index;
-        if !self.is_empty() && is_idle && proposals::may_propose_own(cx) {
+        let has_space = !disk_space::is_full(cx) || disk_space::has_last_space(cx);
+        if !self.is_empty() && is_idle && has_space && cx.raft.transfer_target().is_none() {
             cx.order(Order::Propose(OwnEntry::Time));
         }
     }

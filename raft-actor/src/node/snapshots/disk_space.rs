@@ -92,8 +92,12 @@ pub(in crate::node) fn is_accepted_when_full(cx: &PartContext<'_>, queue: &Clien
 
 /// Like [`is_accepted_when_full`], for a command of any size. The command of an alarm may list many timers.
 pub(in crate::node) fn may_use_last_space(cx: &PartContext<'_>, queue: &ClientQueue, command: &[u8]) -> bool {
-    let is_low = cx.raft.disk_space() == DiskSpace::Low && !cx.raft.needs_full_followers();
-    is_low && queue.frees_space(command)
+    has_last_space(cx) && queue.frees_space(command)
+}
+
+/// Returns whether this leader's disk is nearly full, but a majority can still store a small entry.
+pub(in crate::node) fn has_last_space(cx: &PartContext<'_>) -> bool {
+    cx.raft.disk_space() == DiskSpace::Low && !cx.raft.needs_full_followers()
 }
 
 /// Refuses the commands that there is no space for, and returns the others, if there are any.

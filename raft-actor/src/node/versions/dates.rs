@@ -19,7 +19,7 @@ impl CommandVersions {
 
     /// Returns whether an alarm has to wait as the commands of callers do.
     pub(in crate::node) fn delays_alarm(&self) -> bool {
-        self.lacks_dates() && self.delays_first_command()
+        (self.lacks_dates() && self.delays_first_command()) || self.awaits_first_version()
     }
 
     /// Returns whether this leader may be about to propose a version.

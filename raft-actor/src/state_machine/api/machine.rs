@@ -158,7 +158,9 @@ pub trait StateMachine: Snapshot + Send + 'static {
     ///
     /// A linearizable read or a lease read then sees a time of at most 0.1 s before its arrival at the leader. If no entry has such a time, the
     /// leader first commits a timestamp, which all reads of the next 0.1 s share. While a release pauses the writes, that time is 1 s.
-    /// While the leader's disk is full, the log time stands still, for commands and for queries.
+    ///
+    /// All such reads of the group then depend on the leader's state machine, also those at followers and those of other queries. They wait
+    /// while it is busy, and time out if the disks are too full for a timestamp. During an upgrade, the leader's build decides.
     fn queries_read_time() -> bool {
         false
     }

@@ -130,31 +130,6 @@ fn new_group_has_dates_with_one_build_and_with_a_silent_founder() {
     });
 }
 
-/// A leader that shuts down records the time. That entry must not make the group look used before it has its first version.
-#[test]
-fn new_group_has_dates_after_its_first_leader_has_stopped_at_once() {
-    in_virtual_time(async {
-        let site = Site::new();
-        let mut members = site.start::<Unversioned>(|host| host).await;
-        while members.iter().any(|member| member.status().last_log_index == LogIndex::ZERO) {
-            sleep(Duration::from_millis(1)).await;
-        }
-        site.network.isolate(3);
-        members.pop();
-        let leads = |member: &RaftHandle<_>| member.status().leader_id == Some(member.status().node_id);
-        let has_applied_noop = |member: &RaftHandle<_>| member.status().last_applied >= LogIndex::new(2);
-        while !members.iter().any(|member| leads(member) && has_applied_noop(member)) {
-            sleep(Duration::from_millis(1)).await;
-        }
-        sleep(Duration::from_millis(5)).await;
-        let leader = members.remove(members.iter().position(leads).unwrap());
-        assert_eq!(leader.status().revision, 0, "it still waits for the silent founder");
-        leader.shutdown().await;
-        let _restarted = start::<Unversioned>(site.host(leader.status().node_id.get())).await;
-        assert!(members[0].write(()).await.expect("no handler panics").is_some());
-    });
-}
-
 #[test]
 fn new_group_refuses_a_limit_on_the_version() {
     in_virtual_time(async {
