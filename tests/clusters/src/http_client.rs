@@ -10,6 +10,7 @@ use serde_json::Value;
 use ureq::Agent;
 use ureq::http::Request;
 
+use crate::process::config_home;
 use crate::{DEADLINE, eventually};
 
 /// The response of a node.
@@ -188,10 +189,11 @@ impl Client {
     }
 }
 
-/// Returns the value of the header `Authorization` with this user's local secret.
+/// Returns the value of the header `Authorization` with the local secret of the tests' processes.
 pub fn local_bearer() -> String {
-    let token = LocalSecret::open().and_then(|secret| secret.token(LocalRights::Administer));
-    format!("Bearer {}", token.expect("a home directory"))
+    let secret = LocalSecret::open_in(config_home().join("raft-actor"));
+    let token = secret.and_then(|secret| secret.token(LocalRights::Administer));
+    format!("Bearer {}", token.expect("a writable build directory"))
 }
 
 /// A request that has been sent. Its response is read later.

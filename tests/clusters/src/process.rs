@@ -15,6 +15,8 @@ use crate::eventually;
 const THREADS_VARIABLE: &str = "RAFT_TEST_THREADS";
 /// Makes a test run as a service. It contains the arguments, one on each line.
 const ARGS_VARIABLE: &str = "RAFT_TEST_SERVICE_ARGS";
+/// Names the directory of the local secret.
+const CONFIG_VARIABLE: &str = "XDG_CONFIG_HOME";
 
 /// Held while a test looks for free ports, and while it starts a process. A new process has copies of all files and
 /// ports that its parent had open, until it runs its own program. So without this lock, it could keep a port in use
@@ -25,10 +27,22 @@ pub(crate) fn lock_out_forks() -> MutexGuard<'static, ()> {
     FORK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Returns the directory in which the processes of tests keep their local secret. It lies beside this program, because no code runs
+/// at its end that could remove a temporary one.
+pub(crate) fn config_home() -> PathBuf {
+    env::current_exe().expect("this program").with_file_name("config-of-tests")
+}
+
+/// Keeps a process from the user's own local secret, unless the test has chosen a directory.
+fn set_config_home(command: &mut Command) -> &mut Command {
+    let is_chosen = command.get_envs().any(|(name, _)| name == CONFIG_VARIABLE);
+    if is_chosen { command } else { command.env(CONFIG_VARIABLE, config_home()) }
+}
+
 /// Starts a process.
 pub fn spawn(command: &mut Command) -> Child {
     let _one_at_a_time = lock_out_forks();
-    command.spawn().expect("the program can be started")
+    set_config_home(command).spawn().expect("the program can be started")
 }
 
 /// The program that a process runs.
@@ -158,7 +172,7 @@ impl Process {
         };
         command.current_dir(&self.dir).env("RUST_LOG", "info").envs(&self.variables).stdin(Stdio::null());
         let _one_at_a_time = lock_out_forks();
-        self.child = Some(adjust(&mut command).spawn()?);
+        self.child = Some(set_config_home(adjust(&mut command)).spawn()?);
         Ok(())
     }
 
