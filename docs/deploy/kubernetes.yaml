@@ -133,6 +133,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secret, mountPath: /etc/raft-kv, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
           # A node answers only when it has loaded its state. That may take an hour.
           # With --https, add scheme: HTTPS to each httpGet.
           # EMBEDDED: put the prefix of the operator's routes before the three paths.
@@ -160,6 +161,9 @@ spec:
         # A node refuses a secret that all users can read. The mode is 0440, and the group is fsGroup.
         - name: secret
           secret: {secretName: raft-kv, defaultMode: 288}
+        # raftctl export keeps a backup here while it runs.
+        - name: tmp
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -16,9 +16,10 @@ use super::backup_series::{BackupSeries, Pruned};
 use super::entity_backup::{self, DownloadCheck};
 use super::errors::{Failure, file_error};
 use super::node_client::{BackupKind, NodeClient};
-use super::printer::{Printer, is_stdio_name};
+use super::printer::{Printer, is_stdio_name, warn, warn_in_lines};
 use super::progress::{ProgressLine, format_size};
 use super::unfinished_file::UnfinishedFile;
+use super::user_text::printable;
 
 const EXAMPLE: &str = "\
 Example, from a follower, so that the leader has no work with it:
@@ -56,7 +57,7 @@ pub(super) const MAY_BE_OLD: &str =
     "The backup is possibly old: no leader has confirmed that it has all acknowledged writes.";
 
 const NEXT_STEPS: &str = "\nCalls that the cluster takes from now on are not in the file. To go on with it, stop all hosts, move their \
-    directories away, and start them empty. Then run raftctl init --for-restore, and raftctl restore with this file.";
+    directories away, and start them empty. Then run raftctl init --for-restore, and raftctl restore FILE with this file.";
 
 const FOREIGN_BACKUPS: &str = "\nThe kept backups come from another founding, restore or recovery, or do not say where they come from. They may \
     have data that this cluster lacks, so --keep never removes them. Remove them yourself when you no longer need them.";
@@ -128,7 +129,8 @@ fn describe(node: &NodeClient, file: &Path, info: &BackupInfo) -> (String, Value
     let cluster = &info.cluster;
     let index = info.position.index.get();
     let size = format_size(info.size_bytes);
-    let text = format!("{} has the state of cluster {cluster:?} after entry {index} ({size}, checked)", file.display());
+    let name = printable(file.display());
+    let text = format!("{name} has the state of cluster {cluster:?} after entry {index} ({size}, checked)");
     let object = json!({ "file": file, "cluster": cluster, "index": index, "term": info.position.term.get(),
         "bytes": info.size_bytes, "may_be_old": info.may_be_old });
     (if info.may_be_old { format!("{text}\n{}", describe_age(node)) } else { text }, object)
@@ -136,10 +138,10 @@ fn describe(node: &NodeClient, file: &Path, info: &BackupInfo) -> (String, Value
 
 fn report(out: Printer, (mut text, mut object): (String, Value), pruned: &Pruned) -> Result<(), Failure> {
     let Pruned { removed, foreign } = pruned;
-    text.extend(removed.iter().map(|path| format!("\nremoved {}", path.display())));
+    text.extend(removed.iter().map(|path| format!("\nremoved {}", printable(path.display()))));
     object["removed"] = json!(removed);
     if !foreign.is_empty() {
-        text.extend(foreign.iter().map(|path| format!("\nkept {}", path.display())));
+        text.extend(foreign.iter().map(|path| format!("\nkept {}", printable(path.display()))));
         text.push_str(FOREIGN_BACKUPS);
         object["kept"] = json!(foreign);
     }
@@ -180,10 +182,10 @@ fn stream_to_stdout(node: &NodeClient, kind: BackupKind) -> Result<(), Failure> 
     if kind == BackupKind::Salvaged
         && let Some(summary) = summary
     {
-        let _ = writeln!(io::stderr(), "raftctl: {}", entity_backup::describe_salvage(&summary).trim_start());
+        warn_in_lines(entity_backup::describe_salvage(&summary).trim_start());
     }
     if kind == BackupKind::PossiblyOld {
-        let _ = writeln!(io::stderr(), "raftctl: {}", describe_age(node));
+        warn(describe_age(node));
     }
     stdout.flush().and_then(|()| file.map_or(Ok(()), |file| file.sync_all())).map_err(failed())
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use raft_actor::backup::BackupFile;
 
 use super::backup::download_backup;
-use super::entity_backup::EntityBackup;
+use super::entity_backup::{EntityBackup, for_each_piece};
 use super::errors::{Failure, file_error};
 use super::node_client::{BackupKind, NodeClient};
 use super::printer::{Printer, is_stdio_name};
@@ -20,8 +20,8 @@ pub(super) enum CheckedBackup {
 }
 
 /// Opens a backup, and checks all of it. A pipe can be read only once, so its content is first copied to the directory
-/// `scratch`. The copy has no name, so it is gone when the process ends, even after a kill.
-pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<CheckedBackup, Failure> {
+/// `scratch`, by default to `$TMPDIR`. The copy has no name, so it is gone when the process ends, even after a kill.
+pub(super) fn open(path: &Path, scratch: Option<&Path>, out: Printer) -> Result<CheckedBackup, Failure> {
     let open_path = || File::open(path).map_err(file_error("open", path));
     let (mut pipe, name): (Box<dyn Read>, _) = if is_stdio_name(path) {
         (Box::new(io::stdin()), Path::new("standard input"))
@@ -29,6 +29,11 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<CheckedB
         (Box::new(open_path()?), path)
     } else {
         return check(open_path()?, path, out);
+    };
+    let Some(scratch) = scratch else {
+        let mut copy = tempfile::tempfile().map_err(temporary_copy_error)?;
+        for_each_piece(pipe, name, |piece| copy.write_all(piece).map_err(temporary_copy_error))?;
+        return check(copy, name, out);
     };
     raft_actor_server::internal::create_directory(scratch).map_err(file_error("create the directory", scratch))?;
     let mut copy = tempfile::tempfile_in(scratch).map_err(file_error("create a file in", scratch))?;
@@ -38,11 +43,13 @@ pub(super) fn open(path: &Path, scratch: &Path, out: Printer) -> Result<CheckedB
 
 /// Asks a node for a backup, and checks all of it. It goes to a temporary file without a name.
 pub(super) fn download(node: &NodeClient, kind: BackupKind, out: Printer) -> Result<CheckedBackup, Failure> {
-    let scratch = std::env::temp_dir();
-    let failed = |source| file_error("keep a copy of the backup in $TMPDIR, which is", &scratch)(source);
-    let mut copy = tempfile::tempfile_in(&scratch).map_err(failed)?;
-    download_backup(node, !out.json, kind, |piece| copy.write_all(piece).map_err(failed))?;
+    let mut copy = tempfile::tempfile().map_err(temporary_copy_error)?;
+    download_backup(node, !out.json, kind, |piece| copy.write_all(piece).map_err(temporary_copy_error))?;
     check(copy, Path::new(node.url()), out)
+}
+
+fn temporary_copy_error(source: io::Error) -> Failure {
+    Failure::TemporaryCopy { path: std::env::temp_dir(), source }
 }
 
 /// Checks all of a backup. Errors call it `name`.

@@ -8,6 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use raft_actor::internal::backup::BackupLineage;
 use raft_actor_entities::BackupCheck;
 
@@ -15,6 +16,9 @@ use super::errors::{Failure, file_error};
 
 /// Number of bytes of a backup of entities within which it names its history.
 const BEGINNING_BYTES: u64 = 4 << 10;
+
+/// The bytes of a cluster's name that are escaped in the name of a file.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 /// The history that a backup comes from.
 enum Lineage {
@@ -61,11 +65,7 @@ pub(super) struct BackupSeries<'a> {
 
 impl<'a> BackupSeries<'a> {
     pub(super) fn new(directory: &'a Path, cluster: &str, group: Option<u64>) -> Self {
-        let safe = |byte: u8| match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' => char::from(byte).to_string(),
-            _ => format!("%{byte:02X}"),
-        };
-        let cluster: String = cluster.bytes().map(safe).collect();
+        let cluster = utf8_percent_encode(cluster, ESCAPED);
         // An escaped name has no dot, so no other cluster has the same prefix.
         let group = group.map(|group| format!(".group-{group}")).unwrap_or_default();
         Self { directory, prefix: format!("{cluster}{group}-") }
@@ -120,6 +120,13 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    /// Otherwise `--keep` would not recognize the backups of an earlier release.
+    #[test]
+    fn file_names_keep_their_escapes() {
+        let path = BackupSeries::new(Path::new(""), "Az9-_.~ /ü%", Some(2)).path_at(SystemTime::UNIX_EPOCH);
+        assert_eq!(path, Path::new("Az9-_%2E%7E%20%2F%C3%BC%25.group-2-19700101T000000Z.backup"));
+    }
 
     #[test]
     fn only_old_backups_of_the_same_cluster_are_removed() {

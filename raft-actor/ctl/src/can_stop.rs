@@ -13,7 +13,7 @@ pub(super) fn can_stop(node: &NodeClient, out: Printer, id: u64) -> Result<(), F
     let answer = ask(node, id).and_then(|answer| complete(node, id, answer));
     let answer = answer.inspect_err(|failure| out.print_refusal(failure, json!({ "id": id, "can_stop": false })))?;
     let detail = answer.detail.as_ref().map(|detail| format!(" ({detail})")).unwrap_or_default();
-    out.print(|| format!("node {id} can be stopped: the others keep a majority{detail}"), [answer.json()])
+    out.print_line(|| format!("node {id} can be stopped: the others keep a majority{detail}"), [answer.json()])
 }
 
 fn ask(node: &NodeClient, id: u64) -> Result<Received<CanStopAnswer>, Failure> {

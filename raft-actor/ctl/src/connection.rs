@@ -48,6 +48,14 @@ struct Way {
     token: Option<HeaderValue>,
 }
 
+impl Way {
+    /// Returns whether requests go through a proxy that the environment names.
+    fn has_proxy(&self) -> bool {
+        let Some(proxy) = self.agent.config().proxy() else { return false };
+        self.base.parse().is_ok_and(|uri| !proxy.is_no_proxy(&uri))
+    }
+}
+
 impl Connection {
     /// Fails if the address is not valid, or if a credential would travel there in clear text.
     pub(super) fn new(address: &str, credentials: &Credentials) -> Result<Self, Failure> {
@@ -131,6 +139,7 @@ impl Connection {
         match scheme_or_certificate_problem(&url, self.issuer, &error) {
             Some(reason) => Failure::Tls { url, reason },
             None if matches!(error, ureq::Error::Http(_)) => Failure::BadNode { url },
+            None if self.first.has_proxy() => Failure::UnreachableThroughProxy { url, source: Box::new(error) },
             None => Failure::Unreachable { url, source: Box::new(error) },
         }
     }
@@ -202,7 +211,7 @@ fn scheme_or_certificate_problem(url: &str, issuer: Issuer, error: &ureq::Error)
                 "Name the CA of the node, or of a proxy in front of it, with --ca FILE, or the cluster's secret with --secret FILE"
             }
             Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }) => {
-                "Ask the node by a name in its certificate, or give it a new one: raftctl cert node --host NAME"
+                "Ask the node by a name in its certificate, or give it a new one: raftctl cert node ID --cluster NAME --host HOST"
             }
             Error::AlertReceived(AlertDescription::CertificateRequired) => {
                 "Is this the HTTP port of the node (--http), and not its Raft port (--listen)? If so, a proxy in front \

@@ -9,6 +9,7 @@ use ureq::config::ConfigBuilder;
 use ureq::http::HeaderValue;
 use ureq::typestate::AgentScope;
 
+use super::command_line::CommandLine;
 use super::errors::Failure;
 
 /// The environment variable that holds the access token if no token file is given.
@@ -42,6 +43,18 @@ pub(crate) struct CredentialOptions {
     is_insecure: bool,
 }
 
+impl CredentialOptions {
+    fn as_given(&self) -> CommandLine {
+        CommandLine::default()
+            .paths("--secret", &self.secret)
+            .paths("--token-file", &self.token_file)
+            .paths("--ca", &self.ca)
+            .paths("--cert", &self.cert)
+            .paths("--key", &self.key)
+            .fixed(if self.is_insecure { "--insecure" } else { "" })
+    }
+}
+
 /// Who must have issued the certificates of the nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Issuer {
@@ -68,6 +81,8 @@ pub(super) struct Credentials {
     pub(super) issuer: Issuer,
     pub(super) is_insecure: bool,
     pub(super) has_certificate: bool,
+    /// The options that have named these credentials.
+    pub(super) options: CommandLine,
     /// The CAs to trust, and the client certificate of `raftctl`.
     #[cfg(feature = "tls")]
     tls: Option<ureq::tls::TlsConfig>,
@@ -105,6 +120,7 @@ impl Credentials {
             issuer,
             is_insecure: *is_insecure,
             has_certificate: secret.is_some() || cert.is_some(),
+            options: options.as_given(),
             #[cfg(feature = "tls")]
             tls: match &secret {
                 Some(path) => Some(tls_of_secret(path)?),

@@ -1,5 +1,6 @@
 //! `raftctl entities`: lists the keys of entities.
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raft_actor::internal::ErrorCode;
 use raft_actor_server::http::bodies::{KeysAnswer, TypesAnswer};
 use serde_json::json;
@@ -8,6 +9,7 @@ use super::errors::{Failure, refused};
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::shards;
+use super::user_text::{format_key, printable};
 
 /// Lists the entities, one on each line. --timeout holds for each page of keys
 #[derive(Debug, clap::Args)]
@@ -20,7 +22,7 @@ pub(super) struct EntitiesOptions {
     #[arg(value_name = "TYPE", conflicts_with = "entity_type")]
     plain_type: Option<String>,
     /// Only the keys that begin with this text
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     prefix: Option<String>,
 }
 
@@ -39,8 +41,8 @@ pub(super) fn list(
         return Err(refused(ErrorCode::BadParameter, detail));
     }
     for name in known.into_iter().filter(|name| entity_type.is_none_or(|wanted| wanted == *name)) {
-        let label = if entity_type.is_some() { String::new() } else { format!("{name} ") };
-        let encoded = String::from_iter(name.bytes().map(|byte| format!("%{byte:02X}")));
+        let label = if entity_type.is_some() { String::new() } else { format!("{} ", printable(name)) };
+        let encoded = utf8_percent_encode(name, NON_ALPHANUMERIC);
         let mut next = Some(0);
         while let Some(cursor) = next {
             let node = node.with_time_left(timeout);
@@ -49,17 +51,11 @@ pub(super) fn list(
             let keys =
                 Vec::from_iter(page.keys.iter().filter(|key| key.starts_with(prefix.as_deref().unwrap_or_default())));
             if !keys.is_empty() {
-                let text = || Vec::from_iter(keys.iter().map(|key| format!("{label}{}", printable(key)))).join("\n");
+                let text = || Vec::from_iter(keys.iter().map(|key| format!("{label}{}", format_key(key)))).join("\n");
                 out.print(text, keys.iter().map(|key| json!({ "type": name, "key": key })))?;
             }
             next = page.next;
         }
     }
     Ok(())
-}
-
-/// Quotes a key that would otherwise not be one visible line.
-fn printable(key: &str) -> String {
-    let is_plain = !key.is_empty() && key == key.trim() && !key.starts_with('"') && !key.contains(char::is_control);
-    if is_plain { key.to_owned() } else { format!("{key:?}") }
 }

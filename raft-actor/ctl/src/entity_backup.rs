@@ -13,6 +13,7 @@ use super::errors::{Failure, file_error};
 use super::printer::is_stdio_name;
 use super::progress::{ProgressLine, format_size};
 use super::tables::format_ids;
+use super::user_text::printable;
 
 /// Number of bytes that are read at once.
 const PIECE_BYTES: usize = 256 << 10;
@@ -95,7 +96,8 @@ impl EntityBackup {
     }
 }
 
-fn for_each_piece(
+/// Passes all that can be read to `take`. Errors call the file `path`.
+pub(super) fn for_each_piece(
     mut file: impl Read,
     path: &Path,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
@@ -107,10 +109,15 @@ fn for_each_piece(
     Ok(())
 }
 
+/// Returns the name with which a sentence about a backup begins.
+pub(super) fn name_of_backup(file: &Path) -> String {
+    if is_stdio_name(file) { "The backup".to_owned() } else { printable(file.display()) }
+}
+
 /// Describes a backup that was checked, as text and as JSON.
 pub(super) fn describe(file: &Path, summary: &BackupSummary) -> (String, Value) {
     let BackupSummary { cluster, shards, entities, size_bytes, .. } = summary;
-    let name = if is_stdio_name(file) { Path::new("The backup") } else { file }.display();
+    let name = name_of_backup(file);
     let size = format_size(*size_bytes);
     let mut object =
         json!({ "file": file, "cluster": cluster, "shards": shards, "entities": entities, "bytes": size_bytes });
@@ -133,7 +140,7 @@ pub(super) fn describe_salvage(summary: &BackupSummary) -> String {
         "These shards had no leader, and may lack their last acknowledged calls",
     ));
     lines.extend(lines.is_empty().then(|| "All shards had their leaders, so the backup lacks nothing.".to_owned()));
-    lines.extend(report.notes.iter().take(LINES_MAX).map(|note| format!("  {}", note.replace(char::is_control, " "))));
+    lines.extend(report.notes.iter().take(LINES_MAX).map(|note| format!("  {}", printable(note))));
     lines.push(format!("{} messages between shards are in doubt.", report.messages_in_doubt));
     lines.extend(report.doubts.iter().take(LINES_MAX).map(|doubt| {
         let kinds = [
@@ -146,7 +153,7 @@ pub(super) fn describe_salvage(summary: &BackupSummary) -> String {
     }));
     lines.extend(
         (report.notes.len().max(report.doubts.len()) > LINES_MAX)
-            .then(|| "raftctl inspect --json lists more.".to_owned()),
+            .then(|| "raftctl inspect FILE --json lists more.".to_owned()),
     );
     lines.extend(list(
         format_ids(&report.answering_hosts),

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use raft_actor::backup::BackupError;
 use raft_actor::internal::ErrorCode;
 
+use super::user_text::printable;
+
 /// The reason why a command failed. The text says what to do.
 #[derive(Debug, thiserror::Error)]
 #[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only a build with TLS has some failures"))]
@@ -24,6 +26,28 @@ pub(crate) enum Failure {
          the node), or ask another node of the cluster"
     )]
     Unreachable {
+        /// The address of the node.
+        url: String,
+        /// The error of the HTTP client.
+        source: Box<ureq::Error>,
+    },
+    /// A request through the proxy of the environment got no answer.
+    #[error(
+        "{url} does not answer through the proxy that HTTP_PROXY, HTTPS_PROXY or ALL_PROXY names: {source}. Check that the proxy and \
+         the node run, or add the node's host to NO_PROXY"
+    )]
+    UnreachableThroughProxy {
+        /// The address of the node.
+        url: String,
+        /// The error of the HTTP client.
+        source: Box<ureq::Error>,
+    },
+    /// The connection broke during an upload to a node that had just answered.
+    #[error(
+        "the upload to {url} broke off: {source}. If a proxy stands before the node, raise its limits on the size and the time of a \
+         request, or use the node's own HTTP port. Otherwise look into the log of the node"
+    )]
+    UploadBroke {
         /// The address of the node.
         url: String,
         /// The error of the HTTP client.
@@ -58,7 +82,7 @@ pub(crate) enum Failure {
     #[error(transparent)]
     TlsFile(raft_transport::tls::TlsError),
     /// Something else than a node answers at this address.
-    #[error("what answers at {url} is not the HTTP port of a node {}", other_server_advice(url, *status, text))]
+    #[error("{}", describe_other_server(url, *status, text))]
     NoNode {
         /// The address at which something other than a node answered.
         url: String,
@@ -90,7 +114,7 @@ pub(crate) enum Failure {
     /// Another member already has this address.
     #[error(
         "node {other} has the address {address} already; give the one where node {id} listens (its --listen), or, if node \
-         {other} is gone for good, remove it first: raftctl remove {other}"
+         {other} is gone for good, remove it first: {remove}"
     )]
     AddressInUse {
         /// The node that was to be added.
@@ -99,6 +123,8 @@ pub(crate) enum Failure {
         other: u64,
         /// The address that both nodes would have.
         address: String,
+        /// The command that removes the other member.
+        remove: String,
     },
     /// A voter has got a new address, but the leader hears nothing from it there.
     #[error(
@@ -123,11 +149,11 @@ pub(crate) enum Failure {
     #[error(
         "{detail}. Its address is where other machines reach its --listen port: not its HTTP port, and not 0.0.0.0. To \
          wait on, run the same \
-         command again (--timeout gives it longer); to call it off: raftctl remove {id}"
+         command again (--timeout gives it longer); to call it off: {remove}"
     )]
     NotAddedYet {
-        /// The id of the node that is being added.
-        id: u64,
+        /// The command that removes the node again.
+        remove: String,
         /// The error message with which the cluster reported that the membership change timed out.
         detail: String,
     },
@@ -156,9 +182,7 @@ pub(crate) enum Failure {
         source: io::Error,
     },
     /// There is no CA that could issue a certificate.
-    #[error(
-        "cannot read the key of the CA, {path}: {source}. Create the CA first (raftctl cert ca), or name its --dir, or the cluster's --secret"
-    )]
+    #[error("cannot read the key of the CA, {path}: {source}{}", ca_advice(source))]
     NoCa {
         /// Path of the CA's private key, which cannot be read.
         path: PathBuf,
@@ -192,6 +216,16 @@ pub(crate) enum Failure {
     /// A backup cannot be written, read or restored. The text says what to do.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// A backup from a node or a pipe cannot be kept in the directory for temporary files.
+    #[error(
+        "cannot keep a copy of the backup in {path}: {source}. Set $TMPDIR to a writable directory with enough space"
+    )]
+    TemporaryCopy {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
     /// `raftctl backup` was asked to keep several backups on standard output.
     #[error("--keep needs a directory, and - is standard output; name a directory, or leave out --keep")]
     KeepWithoutDirectory,
@@ -253,29 +287,20 @@ pub(crate) enum Failure {
     /// The data directory is that of a host of entities.
     #[error(
         "this host has shards of entities, and recovering them would lose or repeat messages between them. Nothing was \
-         changed. If each shard still has a majority, raftctl remove the lost hosts. Otherwise start the hosts that are \
-         left, and run raftctl backup --salvage; see docs/operate/SHARDS.md#a-lost-majority"
+         changed. If each shard still has a majority, run raftctl remove ID for each lost host. Otherwise start the hosts that are \
+         left, and run raftctl backup --salvage FILE; see docs/operate/SHARDS.md#a-lost-majority"
     )]
     RecoveryOfShards,
     /// A fatal entry was to be dropped on a host of entities.
     #[error(
         "this host has shards of entities, so nothing proves that an entry can be dropped. Nothing was changed. If the hosts run, \
-         raftctl backup --salvage takes the shard as it was before the entry. Otherwise --without-proof INDEX drops the entry that \
+         raftctl backup --salvage FILE takes the shard as it was before the entry. Otherwise --without-proof INDEX drops the entry that \
          their starts name; see docs/operate/RECOVERY.md#an-entry-that-aborts-or-hangs"
     )]
     FatalEntryOfShard,
-    /// A fatal entry can be dropped only with the evidence of further members.
-    #[error("{steps}")]
-    EvidenceMissing {
-        /// Which evidence is missing, and the commands that gather it.
-        steps: String,
-    },
-    /// A fatal entry can be dropped only without a proof, or with further options.
-    #[error("{steps}")]
-    ProofMissing {
-        /// Why, and the next command.
-        steps: String,
-    },
+    /// Several problems, or the steps that are needed first. Only this failure has several lines, and [`failure_in_lines`] makes it.
+    #[error("{0}")]
+    Lines(String),
     /// A backup of entities is damaged or incomplete.
     #[error(transparent)]
     EntityBackup(Box<raft_actor_entities::AdminError>),
@@ -308,15 +333,36 @@ impl Failure {
 }
 
 /// Says what another server has answered, and what to do.
-fn other_server_advice(url: &str, status: u16, text: &str) -> String {
+fn describe_other_server(url: &str, status: u16, text: &str) -> String {
     let title = text.split_once("<title>").and_then(|(_, rest)| rest.split_once("</title>"));
-    let advice = match status {
-        502..=504 => "if it is a proxy, check that its node runs, or ask another one",
-        400 if url.starts_with("http:") => "if that port expects TLS, write https://; otherwise correct --node",
-        200 | 404 => "correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin",
-        _ => "correct --node",
-    };
-    format!("(HTTP {status}: {:.200}); {advice}", title.map_or(text, |(title, _)| title))
+    let answer = format!("HTTP {status}: {:.200}", title.map_or(text, |(title, _)| title).trim());
+    let of_proxy =
+        |advice| format!("the answer from {url} is not that of a node ({answer}). If it is that of a proxy, {advice}");
+    let of_other_service =
+        |advice| format!("what answers at {url} is not the HTTP port of a node ({answer}); {advice}");
+    match status {
+        401 | 403 | 407 => of_proxy("or of the application's own login, let it admit raftctl"),
+        411 | 413 => {
+            of_proxy("raise its limit on a body (client_max_body_size in nginx), or use the node's own HTTP port")
+        }
+        502..=504 => of_proxy("check that its node runs and that the proxy waits long enough, or ask another node"),
+        408 | 414 | 429 | 431 | 500.. => of_proxy("look into its log, or use the node's own HTTP port"),
+        400 if url.starts_with("http:") => {
+            of_other_service("if that port expects TLS, write https://; otherwise correct --node")
+        }
+        200 | 404 => of_other_service("correct --node; an embedded node needs its scope, as in http://HOST:PORT/admin"),
+        _ => of_other_service("correct --node"),
+    }
+}
+
+/// Returns advice for the key of a CA that cannot be read.
+fn ca_advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::NotFound => {
+            ". Create the CA first (raftctl cert ca), or name its --dir, or the cluster's --secret"
+        }
+        _ => "",
+    }
 }
 
 /// Returns advice for a file that cannot be written.
@@ -348,14 +394,9 @@ pub(super) fn cannot_check(detail: impl Into<String>) -> Failure {
     failure_named("cannot_check", detail)
 }
 
-/// Returns the failure of `check` if the members differ or were not all compared.
-pub(super) fn check_failed(detail: impl Into<String>) -> Failure {
-    failure_named("check_failed", detail)
-}
-
-/// Returns the failure of `init` if nodes were not added to the new cluster.
-pub(super) fn not_added(detail: impl Into<String>) -> Failure {
-    failure_named("not_added", detail)
+/// Returns a failure with these lines.
+pub(super) fn failure_in_lines(lines: impl IntoIterator<Item = String>) -> Failure {
+    Failure::Lines(Vec::from_iter(lines.into_iter().map(printable)).join("\n"))
 }
 
 /// Returns the failure of `export` if the backup is intact, but does not have what was asked for in a form that it can print.
@@ -414,6 +455,15 @@ fn refusal_advice(error: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusal_of_a_proxy_is_not_blamed_on_the_address() {
+        let describe = |status| describe_other_server("http://db", status, "<title>No</title>");
+        for status in [401, 403, 408, 411, 413, 429, 500, 502, 503, 504] {
+            assert!(describe(status).contains("proxy") && !describe(status).contains("--node"), "{}", describe(status));
+        }
+        assert!(describe(413).contains("client_max_body_size") && describe(404).contains("correct --node"));
+    }
 
     #[test]
     fn known_code_gets_advice_and_unknown_code_keeps_its_text() {

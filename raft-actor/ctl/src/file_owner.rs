@@ -31,8 +31,8 @@ pub(super) fn run_preserving_owner<T>(
         (0, _) => false,
         _ => is_data_dir() && data_dir.canonicalize().and_then(|path| change_owner(&path, owner)).is_ok(),
     };
-    let path = super::new_cluster_commands::shell_quote(&data_dir.to_string_lossy());
-    let note = format!("The files belong to root. If the node runs as another user: chown -R USER: {path}\n");
+    let chown = super::command_line::CommandLine::program("chown").fixed("-R").path("USER:", data_dir);
+    let note = format!("The files belong to root. If the node runs as another user: {chown}\n");
     let done = result?;
     if owner.0 != 0 && !given && is_data_dir() {
         return Err(super::errors::incomplete(format!(

@@ -6,7 +6,7 @@ use raft_actor::internal::ErrorCode;
 use raft_actor::web::bodies::{DropTimerAnswer, PurgeAnswer, SnapshotAnswer};
 use serde_json::json;
 
-use super::errors::{Failure, check_failed};
+use super::errors::{Failure, failure_in_lines};
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::received::Received;
@@ -26,7 +26,8 @@ pub(super) fn members(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let (status, is_latest) = node.latest_status_if_any()?;
     let members = members::members_in_status(&status, is_latest);
     let waiting = members::joining_nodes(&status);
-    let text = || tables::format_members(&status, &members, is_latest) + &tables::format_joining(waiting, node.url());
+    let joining = tables::format_joining(waiting, node.url(), &node.access_options());
+    let text = || tables::format_members(&status, &members, is_latest) + &joining;
     out.print(text, members.iter().map(|member| json!(member)).chain(waiting.iter().map(members::joining_json)))
 }
 
@@ -66,7 +67,7 @@ pub(super) fn groups(node: &NodeClient, out: Printer) -> Result<(), Failure> {
 
 pub(super) fn drop_timer(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let answer = node.post_empty::<DropTimerAnswer>("/raft/drop-timer")?;
-    out.print(|| format!("dropped {}", answer.dropped), [answer.json()])
+    out.print_line(|| format!("dropped {}", answer.dropped), [answer.json()])
 }
 
 fn format_table(listing: &Groups) -> String {
@@ -142,6 +143,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         groups.insert(0, directory);
     }
     let has_several = groups.len() > 1;
+    let needs_group = has_several || node.group().is_some();
     let foreign = groups.extract_if(.., |row| has_several && row.raft.problem.as_deref() == Some("not_member"));
     problems.extend(
         foreign.map(|row| format!("group {}: this host is no member, so ask another one with --node", row.raft.group)),
@@ -161,7 +163,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         let standbys = if has_several { Vec::new() } else { builds::standbys_in(node, &result) };
         let left_out = result.not_compared.keys().filter(|id| !standbys.contains(&id.get()));
         problems.extend(left_out.map(|id| format!("{prefix}node {id} was not compared")));
-        problems.extend(advice(&result, has_several.then_some(group)).map(|advice| format!("{prefix}{advice}")));
+        problems.extend(advice(&result, needs_group.then_some(group)).map(|advice| format!("{prefix}{advice}")));
         let result = result.with("group", group.get());
         // Ignore a closed output, because the exit code has to report a difference in any case.
         let _ = out.print(|| format!("{prefix}{}", describe(&result, &standbys)), [result.json()]);
@@ -169,7 +171,7 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     if checked == 0 && problems.is_empty() {
         problems.push("no group of this node gives a digest, so nothing was compared".to_owned());
     }
-    if problems.is_empty() { Ok(()) } else { Err(check_failed(problems.join("\n"))) }
+    if problems.is_empty() { Ok(()) } else { Err(failure_in_lines(problems)) }
 }
 
 fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateCheck, standbys: &[u64]) -> String {

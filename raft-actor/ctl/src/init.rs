@@ -4,8 +4,9 @@ use raft_actor_server::http::bodies::{InitAnswer, InitRequest};
 use raft_actor_server::internal::Peer;
 use serde_json::json;
 
+use super::command_line::CommandLine;
 use super::entity_backup::MIRROR_WARNING;
-use super::errors::{Failure, not_added};
+use super::errors::{Failure, failure_in_lines};
 use super::membership::change_membership;
 use super::node_client::NodeClient;
 use super::printer::Printer;
@@ -30,7 +31,8 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool, without
         } else if let Err(failure) = change_membership(node, false, |status| members::add_request(status, &peer, false))
         {
             let address = if address.is_empty() { "HOST:PORT" } else { address };
-            left_out.push(format!("Node {id} was not added: {failure}. To try again: raftctl add {id}={address}"));
+            let add = node.address_command(CommandLine::raftctl("add").peers([(id, address)]));
+            left_out.push(format!("Node {id} was not added: {failure}. To try again: {add}"));
         }
     }
     if has_shards && let Err(failure) = shards::add_first_hosts(node, out, founder, &hosts) {
@@ -39,8 +41,8 @@ pub(super) fn run(node: &NodeClient, out: Printer, awaits_restore: bool, without
         ));
     }
     if !left_out.is_empty() {
-        let detail = format!("node {founder} has founded the cluster.\n{}", left_out.join("\n"));
-        return Err(not_added(detail));
+        left_out.insert(0, format!("node {founder} has founded the cluster."));
+        return Err(failure_in_lines(left_out));
     }
     let status = node.latest_status()?;
     let cluster = &status.cluster;

@@ -11,6 +11,7 @@ use super::backup_file::CheckedBackup;
 use super::errors::Failure;
 use super::printer::{Printer, is_stdio_name};
 use super::progress::format_size;
+use super::user_text::printable;
 use super::{backup_file, entity_backup, tables};
 
 /// Options of `raftctl inspect`.
@@ -31,7 +32,7 @@ pub(super) fn run(options: &InspectOptions, out: Printer) -> Result<(), Failure>
     let path = options.data_dir.as_deref().or(options.dir.as_deref()).unwrap_or(Path::new("."));
     let is_file = is_stdio_name(path) || path.metadata().is_ok_and(|found| !found.is_dir());
     if is_file {
-        return match backup_file::open(path, &std::env::temp_dir(), out)? {
+        return match backup_file::open(path, None, out)? {
             CheckedBackup::Group(backup) => describe_backup(path, backup.info(), out),
             CheckedBackup::Entities(backup) => {
                 let (text, object) = entity_backup::describe(path, &backup.summary);
@@ -55,12 +56,13 @@ fn describe_backup(path: &Path, info: &BackupInfo, out: Printer) -> Result<(), F
     let text = || {
         format!(
             "{} has the state of group {group} of cluster {cluster:?} after entry {} of term {} ({}).\n\
-             The voters were {}. It was written by {written_by}.{}\n\nNothing is damaged.",
-            if is_stdio_name(path) { Path::new("The backup") } else { path }.display(),
+             The voters were {}. It was written by {}.{}\n\nNothing is damaged.",
+            entity_backup::name_of_backup(path),
             position.index,
             position.term,
             format_size(*size_bytes),
             tables::format_id_set(&configuration.voters),
+            printable(written_by),
             if *may_be_old { format!("\n{}", super::backup::MAY_BE_OLD) } else { String::new() },
         )
     };
@@ -84,6 +86,7 @@ fn format_inspection(found: &Inspection) -> String {
         ),
         None => format!("{path} belongs to no node that can be read"),
     };
+    let owner = printable(owner);
     if found.in_use {
         return format!("{owner}\nA process uses it. Ask that node with `raftctl status`, or stop it first.");
     }
@@ -167,7 +170,7 @@ fn format_damage(found: &Inspection) -> String {
     });
     let is_cut = found.groups.iter().any(|group| group.awaits_repair);
     let cut = is_cut.then(|| "the log has lost something earlier, and its repair is not complete".to_owned());
-    let lines: Vec<String> = places.chain(cut).chain(lost).chain(unknown).collect();
+    let lines: Vec<String> = places.chain(cut).chain(lost).chain(unknown).map(printable).collect();
     format!(
         "DAMAGED\n{}\nIf a majority of the other members runs, start this node: it says whether they can repair it.",
         lines.join("\n")

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use raft_actor_server::http::bodies::{JobsAnswer, JobsRequest};
 use serde::Deserialize;
 
+use super::command_line::CommandLine;
 use super::errors::Failure;
 use super::messages::{Shards, list_shards};
 use super::node_client::NodeClient;
@@ -13,6 +14,7 @@ use super::printer::Printer;
 use super::progress::format_size;
 use super::reports::{JobReport, Jobs};
 use super::tables::{format_cell, new_table};
+use super::user_text::format_key;
 
 const ROUTE: &str = "/raft/jobs";
 /// Maximum number of failing jobs that people are shown.
@@ -57,11 +59,12 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &JobsOptions) -> Res
         None => return list_shards(node, out, ROUTE, format_listing),
         Some(Order::Drop { id }) => (JobsRequest::Drop(id.clone()), format!("job {id} is dropped")),
         Some(Order::Pause { job }) => {
-            (JobsRequest::Pause(job.clone()), format!("{job} is paused until raftctl jobs resume {job}"))
+            let resume = node.address_command(CommandLine::raftctl("jobs resume").operand(job));
+            (JobsRequest::Pause(job.clone()), format!("{job} is paused until {resume}"))
         }
         Some(Order::Resume { job }) => (JobsRequest::Resume(job.clone()), format!("{job} runs again")),
     };
-    out.print(|| done, [node.post::<Confirmation>(ROUTE, &request)?.json()])
+    out.print_line(|| done, [node.post::<Confirmation>(ROUTE, &request)?.json()])
 }
 
 fn format_listing(shards: &Shards<Jobs>) -> String {
@@ -90,8 +93,8 @@ fn format_listing(shards: &Shards<Jobs>) -> String {
     let mut worst = new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS"]);
     for (name, job) in failing.iter().take(ROWS_MAX) {
         let entity_type = format_cell(job.r#type.as_ref());
-        let key = format_cell(job.key.as_ref());
-        worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()].map(|cell| cell.escape_debug()));
+        let key = format_cell(job.key.as_deref().map(format_key));
+        worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()]);
     }
     if failing.is_empty() { totals.trim_fmt() } else { format!("{}\n\n{}", totals.trim_fmt(), worst.trim_fmt()) }
 }

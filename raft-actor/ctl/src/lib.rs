@@ -11,10 +11,10 @@
 //! - `inspect` and `recover` work on the data directory of a stopped node. `cert` and `token` need no node either.
 //! - `tables` and `shard_table` format results for people. With `--json`, the `printer` prints the node's answers as they
 //!   were `received`, one object per line.
+//! - `user_text` escapes control characters, and `command_line` builds each printed command that has values in it.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-use std::io::Write;
 use std::process::ExitCode;
 
 mod backup;
@@ -24,6 +24,7 @@ mod builds;
 mod can_stop;
 #[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only a build with TLS issues certificates"))]
 mod cert;
+mod command_line;
 mod commands;
 mod connection;
 mod credentials;
@@ -57,8 +58,10 @@ mod shards;
 mod tables;
 mod token;
 mod unfinished_file;
+mod user_text;
 mod watch_events;
 
+use errors::Failure;
 use options::RaftCtl;
 
 /// Runs the program `raftctl`.
@@ -66,15 +69,17 @@ pub fn main() -> ExitCode {
     let options = RaftCtl::from_process();
     #[cfg(not(feature = "tls"))]
     if options.needs_tls() {
-        let _ =
-            writeln!(std::io::stderr(), "raftctl: this program was built without TLS; install it with --features tls");
+        printer::warn(Failure::NoTls);
         return ExitCode::FAILURE;
     }
     match options.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Ignore a failure to write, because the exit code still reports the error. `eprintln!` would panic.
-            let _ = writeln!(std::io::stderr(), "raftctl: {failure}");
+            if let Failure::Lines(text) = &failure {
+                printer::warn_in_lines(text);
+            } else {
+                printer::warn(&failure);
+            }
             ExitCode::from(failure.exit_code())
         }
     }

@@ -29,7 +29,7 @@ pub(super) fn log_level(node: &NodeClient, out: Printer, options: &LogLevelOptio
             node.post_text(&format!("/raft/log-level{time}"), level)?
         }
     };
-    out.print(|| format_level(&answer), [answer.json()])
+    out.print_line(|| format_level(&answer), [answer.json()])
 }
 
 fn format_level(LogLevelAnswer { level, usual, left_ms, .. }: &LogLevelAnswer) -> String {

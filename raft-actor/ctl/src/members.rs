@@ -11,6 +11,7 @@ use raft_transport::tcp::NodeAddress;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::command_line::CommandLine;
 use super::errors::Failure;
 use super::reports::Status;
 
@@ -101,7 +102,8 @@ pub(super) fn add_request(status: &Status, peer: &Peer, as_learner: bool) -> Res
         return Err(Failure::KnowsNobody(format!("node {}", status.node_id)));
     }
     if let Some(other) = member_at_address(status, peer) {
-        return Err(Failure::AddressInUse { id: peer.id, other, address: peer.address.clone() });
+        let remove = CommandLine::raftctl("remove").operand(other).to_string();
+        return Err(Failure::AddressInUse { id: peer.id, other, address: peer.address.clone(), remove });
     }
     let mut request = request_without(status, peer.id);
     if as_learner { &mut request.learners } else { &mut request.voters }.push(peer.id.into());

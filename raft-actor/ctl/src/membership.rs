@@ -1,6 +1,5 @@
 //! Changes the members and the leader of a group.
 
-use std::io::{self, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,10 +10,11 @@ use raft_actor::web::bodies::{
 use raft_actor_server::internal::Peer;
 use serde_json::json;
 
+use super::command_line::CommandLine;
 use super::errors::{Failure, incomplete};
 use super::members;
 use super::node_client::NodeClient;
-use super::printer::Printer;
+use super::printer::{Printer, warn};
 use super::received::Received;
 use super::reports::Status;
 use super::tables::{format_cell, format_ids};
@@ -34,12 +34,12 @@ pub(super) fn transfer(node: &NodeClient, out: Printer, id: u64) -> Result<(), F
     request.to = Some(id.into());
     let answer: Received<TransferAnswer> = node.post("/raft/transfer", &request)?;
     let what = answer.shard.map_or(format!("(term {})", format_cell(answer.term)), |shard| format!("shard {shard}"));
-    out.print(|| format!("node {} leads {what}", answer.leader_id), [answer.json()])
+    out.print_line(|| format!("node {} leads {what}", answer.leader_id), [answer.json()])
 }
 
 pub(super) fn remove_member(node: &NodeClient, out: Printer, id: u64, is_forced: bool) -> Result<(), Failure> {
     let (_, answer) = change_membership(node, is_forced, |status| members::remove_request(status, id))?;
-    out.print(|| format_membership(&answer), [answer.json()])
+    out.print_line(|| format_membership(&answer), [answer.json()])
 }
 
 /// Adds a node. If the node already is a member, reports that, because people try to add a node again if it does not
@@ -53,7 +53,7 @@ pub(super) fn add_member(
 ) -> Result<(), Failure> {
     let add = || match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
         Err(Failure::Refused { error, detail }) if error == ErrorCode::Timeout.name() => {
-            Err(Failure::NotAddedYet { id: peer.id, detail })
+            Err(Failure::NotAddedYet { remove: remove_command(node, peer.id), detail })
         }
         outcome => outcome,
     };
@@ -94,7 +94,7 @@ pub(super) fn add_member(
             "nothing was changed: node {id} is a {role} at {address} already. If it does not work, its log says why"
         )
     };
-    out.print(sentence, [answer.json()])
+    out.print_line(sentence, [answer.json()])
 }
 
 /// Fails if the leader finds something else than the node at its address. The cluster would not notice that while the node connects by
@@ -105,7 +105,12 @@ pub(super) fn check_address(node: &NodeClient, peer: &Peer, is_forced: bool) -> 
     if members::member_at_address(&*node.status()?, peer).is_some()
         && let Some(other) = members::member_at_address(&node.latest_status_if_any()?.0, peer)
     {
-        return Err(Failure::AddressInUse { id: *id, other, address: address.clone() });
+        return Err(Failure::AddressInUse {
+            id: *id,
+            other,
+            address: address.clone(),
+            remove: remove_command(node, other),
+        });
     }
     let leader = leader_or(node)?;
     let timeout_ms = ADDRESS_TIMEOUT.min(node.time_left() / 4).as_millis().max(1);
@@ -119,11 +124,14 @@ pub(super) fn check_address(node: &NodeClient, peer: &Peer, is_forced: bool) -> 
         Err(Failure::Refused { detail, .. }) => detail,
         Err(failure) => failure.to_string(),
     };
-    let warning =
-        format!("could not confirm that node {id} listens at {address} ({reason}). Going on with that address");
-    // The command does not depend on its error output.
-    let _ = writeln!(io::stderr(), "raftctl: warning: {warning}");
+    warn(format!(
+        "warning: could not confirm that node {id} listens at {address} ({reason}). Going on with that address"
+    ));
     Ok(())
+}
+
+fn remove_command(node: &NodeClient, id: u64) -> String {
+    node.address_command(CommandLine::raftctl("remove").operand(id)).to_string()
 }
 
 /// Returns a client for the leader of the node's group, or for that node if the leader cannot be reached from here.

@@ -8,8 +8,8 @@ use raft_actor_server::http::bodies::{MessagesAnswer, MessagesRequest, ShardRow,
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::command_line::CommandLine;
 use super::errors::Failure;
-use super::new_cluster_commands::shell_quote;
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::progress::format_size;
@@ -17,6 +17,7 @@ use super::received::Received;
 use super::reports::Messages;
 use super::shards;
 use super::tables::{format_cell, new_table};
+use super::user_text::{needs_escape, printable_json};
 
 const ROUTE: &str = "/raft/messages";
 /// Maximum number of rows for people.
@@ -47,36 +48,49 @@ struct Filter {
     #[arg(long = "type", value_name = "NAME")]
     entity_type: Option<String>,
     /// Only messages to the entities with this key
-    #[arg(long = "to", value_name = "KEY")]
+    #[arg(long = "to", value_name = "KEY", allow_negative_numbers = true)]
     receiver: Option<String>,
+    /// The same as --to, with the key as a text in JSON. This is for keys with control characters, as in '"a\tb"'
+    #[arg(long = "to-json", value_name = "JSON", conflicts_with = "receiver", value_parser = parse_json_text)]
+    receiver_as_json: Option<String>,
     /// Only this command
     #[arg(long, value_name = "NAME")]
     kind: Option<String>,
     /// All messages
-    #[arg(long, conflicts_with_all = ["entity_type", "receiver", "kind"])]
+    #[arg(long, conflicts_with_all = ["entity_type", "receiver", "receiver_as_json", "kind"])]
     all: bool,
 }
 
-/// Returns the options that choose the messages of a filter.
-fn format_filter(entity_type: &Option<String>, key: &Option<String>, kind: &Option<String>) -> String {
-    let option = |(name, value): (&str, &Option<String>)| {
-        Some(format!("--{name} {}", shell_quote(&value.as_ref()?.replace(char::is_control, "?"))))
+fn parse_json_text(json: &str) -> Result<String, &'static str> {
+    serde_json::from_str(json).map_err(|_| r#"expected a text in JSON, as in '"a\tb"'"#)
+}
+
+/// Returns the command that delivers the messages of a filter.
+pub(super) fn deliver_command(entity_type: Option<&str>, key: Option<&str>, kind: Option<&str>) -> CommandLine {
+    let command = CommandLine::raftctl("messages deliver").optional("--type", entity_type);
+    let command = match key {
+        // Not every shell can write a control character, and none can pass on a NUL.
+        Some(key) if key.contains(needs_escape) => command.option("--to-json", printable_json(&key)),
+        key => command.optional("--to", key),
     };
-    let options: Vec<_> = [("type", entity_type), ("to", key), ("kind", kind)].into_iter().filter_map(option).collect();
-    if options.is_empty() { "--all".to_owned() } else { options.join(" ") }
+    let is_for_all = entity_type.is_none() && key.is_none() && kind.is_none();
+    if is_for_all { command.fixed("--all") } else { command.optional("--kind", kind) }
 }
 
 pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) -> Result<(), Failure> {
     if !shards::exist(node)? {
         return Err(Failure::WrongOptions("that node runs no entities, so it has no such messages; correct --node"));
     }
-    let Some(order) = &options.order else { return list_shards(node, out, ROUTE, format_listing) };
+    let Some(order) = &options.order else {
+        return list_shards(node, out, ROUTE, |shards| format_listing(node, shards));
+    };
     let (Order::SetAside(chosen) | Order::Deliver(chosen) | Order::Drop(chosen)) = order;
     let mut filter = MessageFilter::default();
     filter.entity_type = chosen.entity_type.clone();
-    filter.key = chosen.receiver.clone();
+    filter.key = chosen.receiver.clone().or_else(|| chosen.receiver_as_json.clone());
     filter.kind = chosen.kind.clone();
-    let deliver = format!("raftctl messages deliver {}", format_filter(&filter.entity_type, &filter.key, &filter.kind));
+    let deliver = deliver_command(filter.entity_type.as_deref(), filter.key.as_deref(), filter.kind.as_deref());
+    let deliver = node.address_command(deliver);
     let request = match order {
         Order::SetAside(_) => MessagesRequest::SetAside(filter),
         Order::Deliver(_) => MessagesRequest::Deliver(filter),
@@ -93,7 +107,7 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &MessagesOptions) ->
             format!("{count} messages are dropped. If you have set them aside, let later ones pass with: {deliver}")
         }
     };
-    out.print(|| text, [answer.json()])
+    out.print_line(|| text, [answer.json()])
 }
 
 pub(super) type Shards<Report> = [Received<ShardRow<Report>>];
@@ -103,7 +117,7 @@ pub(super) fn list_shards<Report: DeserializeOwned>(
     node: &NodeClient,
     out: Printer,
     route: &str,
-    format: fn(&Shards<Report>) -> String,
+    format: impl FnOnce(&Shards<Report>) -> String,
 ) -> Result<(), Failure> {
     let listing = node.get::<ShardsAnswer<_>>(&format!("{route}?{}", node.leader_timeout_ms()))?;
     let printed = out.print(|| format(&listing.shards), listing.shards.iter().map(Received::json));
@@ -114,7 +128,7 @@ pub(super) fn list_shards<Report: DeserializeOwned>(
     Err(super::errors::incomplete(format!("the shards {numbers} are not listed: {problem}")))
 }
 
-fn format_listing(shards: &Shards<Messages>) -> String {
+fn format_listing(node: &NodeClient, shards: &Shards<Messages>) -> String {
     let reports = || shards.iter().filter_map(|row| Some((row.shard, row.report.as_ref()?)));
     let mut groups: Vec<_> =
         reports().flat_map(|(shard, report)| report.groups.iter().map(move |group| (shard, group))).collect();
@@ -126,8 +140,8 @@ fn format_listing(shards: &Shards<Messages>) -> String {
             shard.to_string(),
             format_cell(group.to_shard),
             group.state.replace('_', " "),
-            group.r#type.escape_debug().to_string(),
-            group.kind.escape_debug().to_string(),
+            group.r#type.clone(),
+            group.kind.clone(),
             group.count.to_string(),
             format_size(group.bytes),
             keys.join(", "),
@@ -141,9 +155,11 @@ fn format_listing(shards: &Shards<Messages>) -> String {
     lines.extend((groups.len() > ROWS_MAX).then(|| format!("--json shows {} further rows.", groups.len() - ROWS_MAX)));
     lines.extend(reports().any(|(_, report)| report.is_estimated).then(|| "Large numbers are estimates.".to_owned()));
     let holds = reports().flat_map(|(_, report)| &report.holds);
-    let holds: BTreeSet<_> = holds.map(|hold| format_filter(&hold.r#type, &hold.key, &hold.kind)).collect();
-    lines.extend(
-        holds.iter().map(|hold| format!("Messages are set aside until you run: raftctl messages deliver {hold}")),
-    );
+    let holds =
+        BTreeSet::from_iter(holds.map(|hold| (hold.r#type.as_deref(), hold.key.as_deref(), hold.kind.as_deref())));
+    for (entity_type, key, kind) in holds {
+        let deliver = node.address_command(deliver_command(entity_type, key, kind));
+        lines.push(format!("Messages are set aside until you run: {deliver}"));
+    }
     lines.join("\n")
 }

@@ -1,10 +1,15 @@
 //! The commands that begin a cluster with the data of one node, after a restore or a recovery.
 
+use std::path::Path;
+
 use raft_actor_server::internal::ProgramRecord;
+use ureq::http::uri::Authority;
+
+use super::command_line::CommandLine;
 
 /// The option in each printed command of a copy, which is a backup that was restored under another cluster name. The old cluster
 /// probably still runs, and has done the jobs of the backup.
-pub(super) const COPY_OPTION: &str = " --pause-jobs";
+pub(super) const COPY_OPTION: &str = "--pause-jobs";
 
 /// Ends the instructions for a copy.
 pub(super) const COPY_ADVICE: &str = "\
@@ -20,7 +25,7 @@ pub(super) struct NewClusterPlan<'a> {
     pub(super) node: u64,
     /// Where the node listens for other nodes.
     pub(super) address: &'a str,
-    pub(super) data_dir: &'a str,
+    pub(super) data_dir: &'a Path,
     /// The ids and addresses of the other nodes that the old cluster had.
     pub(super) others: &'a [(u64, &'a str)],
     /// Whether the cluster has another name than the old one. Its commands then pause the jobs, and name none of the `others`.
@@ -35,33 +40,28 @@ impl NewClusterPlan<'_> {
         let pause = if is_copy { COPY_OPTION } else { "" };
         let scope = ProgramRecord::embedded_scope(program);
         let program = ProgramRecord::parse(program);
-        let name = shell_quote(program.name.as_deref().unwrap_or("PROGRAM"));
-        let start = if scope.is_some() { name } else { format!("{name} node") };
-        let scope = scope.filter(|scope| !scope.is_empty()).map(shell_quote).unwrap_or_default();
-        let app = |address| {
-            if program.has_port { format!(" --app {}", guess_address(address, 2_000)) } else { String::new() }
+        let start = CommandLine::program(program.name.as_deref().unwrap_or("PROGRAM"));
+        let start = if scope.is_some() { start } else { start.fixed("node") };
+        let ports_of = |address: &str| {
+            let app = program.has_port.then(|| guess_address(address, 2_000));
+            let ports = CommandLine::default().option("--listen", address);
+            ports.option("--http", guess_http_address(address)).optional("--app", app)
         };
-        let own_app = app(address);
-        let cluster = shell_quote(cluster);
-        let data_dir = shell_quote(data_dir);
-        let http = guess_http_address(address);
-        let peers: Vec<String> = [(node, address)].iter().chain(others).map(|(id, at)| format!("{id}={at}")).collect();
-        let peers = shell_quote(&peers.join(","));
+        let peers = [(node, address)].into_iter().chain(others.iter().copied());
+        let last_options = CommandLine::default().fixed("--peer").peers(peers).fixed(pause);
+        let url = format!("http://{}{}", guess_http_address(address), scope.unwrap_or_default());
+        let first = start.clone().option("--id", node).option("--cluster", cluster).path("--data-dir", data_dir);
         // With `--join`, no node founds a cluster if its directory is empty one day.
+        let first = first.options_of(&ports_of(address)).fixed("--join").options_of(&last_options);
         let mut text = format!(
-            "Start this node:\n  \
-             {start} --id {node} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http}{own_app} --join --peer {peers}{pause}\n\
-             Start each other node with --join and an empty directory, and add it:"
+            "Start this node:\n  {first}\nStart each other node with --join and an empty directory, and add it:"
         );
         let example = [(node + 1, "HOST:PORT")];
         for (id, address) in if others.is_empty() { &example } else { others } {
-            let its_http = guess_http_address(address);
-            let its_app = app(address);
-            text.push_str(&format!(
-                "\n  {start} --join --id {id} --cluster {cluster} --data-dir NEW_DIRECTORY --listen {address} \
-                 --http {its_http}{its_app} --peer {peers}{pause}\n  \
-                 raftctl --node http://{http}{scope} add {id}={address}"
-            ));
+            let other = start.clone().fixed("--join").option("--id", id).option("--cluster", cluster);
+            let other =
+                other.fixed("--data-dir NEW_DIRECTORY").options_of(&ports_of(address)).options_of(&last_options);
+            text.push_str(&format!("\n  {other}\n  {}", CommandLine::add_through(&url, id, address)));
         }
         if program.name.is_none() {
             text.push_str(
@@ -90,38 +90,32 @@ pub(super) fn guess_http_address(address: &str) -> String {
 }
 
 fn guess_address(address: &str, ports_above: u16) -> String {
-    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    let port = port.parse::<u16>().ok().and_then(|port| port.checked_add(ports_above));
-    port.map_or_else(|| "HOST:PORT".to_owned(), |port| format!("{host}:{port}"))
-}
-
-/// Quotes a word for a shell, if it needs that.
-pub(super) fn shell_quote(text: &str) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "-_./:=,@%+".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    let guess = || {
+        let address: Authority = address.parse().ok()?;
+        Some(format!("{}:{}", address.host(), address.port_u16()?.checked_add(ports_above)?))
+    };
+    guess().unwrap_or_else(|| "HOST:PORT".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PLAN: NewClusterPlan<'static> = NewClusterPlan {
-        program: "",
-        cluster: "c",
-        node: 1,
-        address: "a:1",
-        data_dir: "d",
-        others: &[(2, "b:2")],
-        is_copy: false,
-    };
+    fn plan() -> NewClusterPlan<'static> {
+        NewClusterPlan {
+            program: "",
+            cluster: "c",
+            node: 1,
+            address: "a:1",
+            data_dir: Path::new("d"),
+            others: &[(2, "b:2")],
+            is_copy: false,
+        }
+    }
 
     #[test]
     fn each_command_of_a_copy_pauses_jobs_and_names_no_old_node() {
-        let text = NewClusterPlan { is_copy: true, ..PLAN }.commands();
+        let text = NewClusterPlan { is_copy: true, ..plan() }.commands();
         let starts = text.lines().filter(|line| line.contains("PROGRAM node"));
         assert_eq!(
             Vec::from_iter(starts.map(|line| line.ends_with(" --peer 1=a:1 --pause-jobs"))),
@@ -129,20 +123,20 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("b:2") && text.contains("HostBuilder::pause_jobs"), "{text}");
-        assert!(!PLAN.commands().contains("pause"));
+        assert!(!plan().commands().contains("pause"));
     }
 
     #[test]
     fn no_printed_command_founds_a_cluster() {
-        let text = PLAN.commands();
+        let text = plan().commands();
         let starts = text.lines().filter(|line| line.contains("PROGRAM node"));
         let is_safe = |line: &str| line.contains(" --join ") && line.ends_with(" --peer 1=a:1,2=b:2");
         assert_eq!(starts.map(is_safe).collect::<Vec<_>>(), [true; 2], "{text}");
     }
 
     #[test]
-    fn printed_commands_quote_names_and_guess_ports() {
-        assert_eq!([shell_quote("shop"), shell_quote("d 1"), shell_quote("it's")], ["shop", "'d 1'", r"'it'\''s'"]);
+    fn printed_commands_guess_ports_and_keep_hosts() {
+        assert_eq!([guess_http_address("localhost:1"), guess_http_address("DB:1")], ["localhost:1001", "DB:1001"]);
         assert_eq!([guess_http_address("[::1]:7102"), guess_http_address("db:65000")], ["[::1]:8102", "HOST:PORT"]);
     }
 }

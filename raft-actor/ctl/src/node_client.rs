@@ -9,12 +9,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use ureq::http::{Method, Response};
 
+use super::command_line::CommandLine;
 use super::connection::Connection;
 use super::credentials::Credentials;
 use super::errors::{Failure, explain_missing_route, refused};
 use super::received::Received;
 use super::reports::Status;
 
+/// The node that is asked without `--node`.
+pub(super) const DEFAULT_NODE: &str = "http://127.0.0.1:8101";
 /// How long to wait for the answer after a request's timeout has passed. The node also knows the timeout, and then
 /// answers with an error.
 const ANSWER_MARGIN: Duration = Duration::from_secs(5);
@@ -77,6 +80,17 @@ impl NodeClient {
     /// Returns the token and TLS settings, so that the caller can use them for other nodes of the same cluster.
     pub(super) fn credentials(&self) -> &Credentials {
         &self.reach
+    }
+
+    /// Returns the options for the credentials and the group of this client.
+    pub(super) fn access_options(&self) -> CommandLine {
+        self.reach.options.clone().optional("--group", self.reach.group)
+    }
+
+    /// Completes a command, so that it reaches the same node and group as this client. Without that, it could change another cluster.
+    pub(super) fn address_command(&self, command: CommandLine) -> CommandLine {
+        let url = (self.url() != DEFAULT_NODE).then_some(self.url());
+        command.optional("--node", url).options_of(&self.access_options())
     }
 
     /// Returns how much time is left for all further requests together.
@@ -220,12 +234,18 @@ impl NodeClient {
         Err(self.error_from_response(status.as_u16(), text))
     }
 
-    /// Sends a `POST` with a body of any length. The timeout holds for each step of the node, and not for the whole request.
+    /// Sends a `POST` with a body of any length to a node that has just answered. The timeout holds for each step of the node, and not for
+    /// the whole request.
     pub(super) fn upload<T: DeserializeOwned>(&self, path: &str, body: &mut dyn Read) -> Result<Received<T>, Failure> {
         let path = self.with_group(&format!("{path}?{}", self.timeout_ms()));
-        self.parse_response(self.connection.send(&Method::POST, &path, |agent, request| {
+        let response = self.connection.send(&Method::POST, &path, |agent, request| {
             agent.run(request.body(ureq::SendBody::from_reader(&mut *body))?)
-        })?)
+        });
+        match response {
+            // A proxy that refuses a long body may close the connection before its answer is read.
+            Err(Failure::Unreachable { url, source }) => Err(Failure::UploadBroke { url, source }),
+            response => self.parse_response(response?),
+        }
     }
 
     /// Returns a client of this or another node of the cluster, with the same credentials.

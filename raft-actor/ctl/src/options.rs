@@ -8,6 +8,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use raft_actor_server::internal::{Peer, with_path_parsers};
 
 use super::credentials::CredentialOptions;
+use super::node_client::DEFAULT_NODE;
 use super::{
     backup, cert, entities, export, inspect, jobs, log_level, messages, record_events, recover, repair, restore,
     shards, token,
@@ -26,7 +27,7 @@ const VERSION: &str = env!("VERSION_AND_COMMIT");
 )]
 pub(crate) struct RaftCtl {
     /// HTTP address of any node of the cluster
-    #[arg(long, global = true, default_value = "http://127.0.0.1:8101", value_name = "URL")]
+    #[arg(long, global = true, default_value = DEFAULT_NODE, value_name = "URL")]
     pub(crate) node: String,
     /// Print one JSON object per line
     #[arg(long, global = true)]
@@ -194,8 +195,8 @@ pub(crate) enum Command {
     Entities(entities::EntitiesOptions),
     /// Names the shard of a key, and the hosts that hold it
     Locate {
-        /// The key of an entity, of any type
-        #[arg(value_name = "KEY")]
+        /// The key of an entity, of any type. Write -- before a key that looks like an option
+        #[arg(value_name = "KEY", allow_negative_numbers = true)]
         entity: String,
     },
     /// Erases deleted data from the files of all nodes, together with the history of feeds and the responses that are kept for

@@ -1,11 +1,13 @@
-//! Writes to standard output.
+//! Writes to standard output and standard error. No control character but a line break gets through.
 
+use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::Value;
 
 use super::errors::Failure;
+use super::user_text::{printable, printable_json, printable_lines};
 
 /// Prints results as text for people, or as one JSON object per line.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +16,16 @@ pub(super) struct Printer {
 }
 
 impl Printer {
+    /// Prints a result whose text is one line, whatever its parts hold.
+    pub(super) fn print_line(
+        self,
+        text: impl FnOnce() -> String,
+        objects: impl IntoIterator<Item = Value>,
+    ) -> Result<(), Failure> {
+        self.print(|| printable(text()), objects)
+    }
+
+    /// Prints a result whose text has several lines. The caller makes the text of users in them [`printable`].
     pub(super) fn print(
         self,
         text: impl FnOnce() -> String,
@@ -22,9 +34,9 @@ impl Printer {
         let mut out = io::stdout().lock();
         let lines = || {
             if self.json {
-                objects.into_iter().try_for_each(|object| writeln!(out, "{object}"))?;
+                objects.into_iter().try_for_each(|object| writeln!(out, "{}", printable_json(&object)))?;
             } else {
-                writeln!(out, "{}", text())?;
+                writeln!(out, "{}", printable_lines(&text()))?;
             }
             out.flush()
         };
@@ -40,6 +52,17 @@ impl Printer {
             let _ = self.print(String::new, [object]);
         }
     }
+}
+
+/// Writes one line to standard error.
+pub(super) fn warn(text: impl Display) {
+    warn_in_lines(&printable(text));
+}
+
+/// Writes several lines to standard error. The caller makes the text of users in them [`printable`].
+pub(super) fn warn_in_lines(text: &str) {
+    // No command depends on its error output, and `eprintln!` would panic without one.
+    let _ = writeln!(io::stderr(), "raftctl: {}", printable_lines(text));
 }
 
 /// Returns whether this name stands for standard input or output.

@@ -4,6 +4,8 @@ use std::io::{self, IsTerminal, Read, Write, stderr};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytesize::ByteSize;
+
 /// How long a line stays before it is replaced.
 const SHOWN_FOR: Duration = Duration::from_millis(100);
 
@@ -81,13 +83,7 @@ impl Drop for ProgressLine {
 
 /// Formats a number of bytes for people.
 pub(super) fn format_size(bytes: u64) -> String {
-    let tenths = |unit: u64| format!("{}.{}", bytes / unit, bytes % unit * 10 / unit);
-    match bytes {
-        0..1_000 => format!("{bytes} bytes"),
-        1_000..1_000_000 => format!("{} kB", tenths(1_000)),
-        1_000_000..1_000_000_000 => format!("{} MB", tenths(1_000_000)),
-        1_000_000_000.. => format!("{} GB", tenths(1_000_000_000)),
-    }
+    ByteSize(bytes).display().si().to_string()
 }
 
 #[cfg(test)]
@@ -98,9 +94,6 @@ mod tests {
     fn progress_line_shows_completed_share() {
         let progress = ProgressLine::new("saved", 2_000_000, false);
         assert_eq!(progress.format_line(500_000), "#####...............  25 %  500.0 kB of 2.0 MB saved");
-        assert_eq!(
-            [format_size(999), format_size(1_234), format_size(73_400_000_000)],
-            ["999 bytes", "1.2 kB", "73.4 GB"]
-        );
+        assert_eq!([format_size(999), format_size(1_234), format_size(73_400_000_000)], ["999 B", "1.2 kB", "73.4 GB"]);
     }
 }

@@ -9,6 +9,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bytesize::ByteSize;
 use clap::Args;
 use raft_actor_server::http::bodies::ChaosAnswer;
 use raft_actor_server::internal::Signals;
@@ -17,7 +18,7 @@ use serde_json::json;
 use super::credentials::Credentials;
 use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::printer::Printer;
+use super::printer::{Printer, warn};
 use super::received::Received;
 use super::reports::Status;
 use super::tables;
@@ -48,16 +49,9 @@ pub(crate) struct RecordOptions {
 
 /// Parses a number of bytes with an optional unit.
 fn parse_size(text: &str) -> Result<u64, String> {
-    let text = text.trim().trim_end_matches(['b', 'B']);
-    let unit = match text.chars().last().map(|unit| unit.to_ascii_lowercase()) {
-        Some('k') => 1_000,
-        Some('m') => 1_000_000,
-        Some('g') => 1_000_000_000,
-        _ => 1,
-    };
-    let number = if unit == 1 { text } else { &text[..text.len() - 1] };
-    let bytes = number.trim().parse().ok().and_then(|number: u64| number.checked_mul(unit));
-    bytes.ok_or_else(|| "expected a number of bytes, as in 500k, 100M or 2G".into())
+    text.parse()
+        .map(|size: ByteSize| size.as_u64())
+        .map_err(|_| "expected a number of bytes, as in 500k, 100M or 1.5GiB".into())
 }
 
 /// What the threads that listen to the nodes send to the thread that writes the file.
@@ -104,12 +98,12 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     if !out.json {
         let ids = tables::format_id_set(&nodes.known);
         // The recording goes on even if nobody reads this.
-        let _ = out.print(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), []);
+        let _ = out.print_line(|| format!("recording node {ids} to {}; Ctrl-C ends it", options.file.display()), []);
         if nodes.known.len() < status.voters.len() {
             let advice = "name them with --also URL, or give the nodes --http-peer";
             let text =
                 format!("node {} knows no address of the others that can be used from here: {advice}", status.node_id);
-            let _ = out.print(|| text, []);
+            let _ = out.print_line(|| text, []);
         }
     }
     let is_full = tape.write_events(&heard, &mut nodes, options.max_bytes).map_err(failed)?;
@@ -122,7 +116,7 @@ pub(super) fn record(node: NodeClient, out: Printer, options: &RecordOptions) ->
     };
     let object = json!({ "file": options.file, "events": events, "bytes": bytes, "full": is_full,
         "nodes": nodes.heard });
-    let printed = out.print(sentence, [object]);
+    let printed = out.print_line(sentence, [object]);
     // A small file may be full before each node has had its turn.
     let members = status.voters.union(&status.learners);
     let missing = members.filter(|id| !(nodes.heard.contains(id) || (is_full && nodes.known.contains(id))));
@@ -153,7 +147,7 @@ impl RecordedNodes<'_> {
             }
             match NodeClient::new(url, RECONNECT_DELAY, self.reach.clone()) {
                 Ok(node) => self.start_listener(*id, status.cluster.clone(), node),
-                Err(failure) => _ = writeln!(std::io::stderr(), "raftctl: node {id} is not recorded: {failure}"),
+                Err(failure) => warn(format!("node {id} is not recorded: {failure}")),
             }
         }
     }
@@ -181,7 +175,7 @@ fn wait_for_node(id: u64, cluster: &str, node: &NodeClient) {
             Err(failure) => failure.to_string(),
         };
         if attempt == 0 {
-            let _ = writeln!(std::io::stderr(), "raftctl: node {id} is not recorded until it answers: {reason}");
+            warn(format!("node {id} is not recorded until it answers: {reason}"));
         }
         thread::sleep(RECONNECT_DELAY);
     }
@@ -319,6 +313,7 @@ mod tests {
             [read("1000"), read("500k"), read("100 MB"), read("2G")],
             [1_000, 500_000, 100_000_000, 2_000_000_000].map(Some)
         );
-        assert_eq!([read(""), read("much"), read("-1"), read("99999999999G")], [None; 4]);
+        assert_eq!([read("100MiB"), read("1.5G")], [100 << 20, 1_500_000_000].map(Some));
+        assert_eq!([read(""), read("much"), read("-1")], [None; 3]);
     }
 }

@@ -1,6 +1,5 @@
 //! `raftctl recover`: lets a node serve alone after a majority was lost for good, or after a fatal entry.
 
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -14,12 +13,14 @@ use raft_actor::recovery::{CutRefusal, FatalEntry, GroupRecovery, RecoveryError,
 use raft_actor_server::internal::{PROGRAM_FILE, ProgramRecord, STATE_DIRECTORY};
 use serde_json::json;
 
-use super::errors::Failure;
+use super::command_line::CommandLine;
+use super::errors::{Failure, failure_in_lines};
 use super::file_owner::run_preserving_owner;
 use super::inspect::ENDS_ABRUPTLY;
-use super::new_cluster_commands::{NewClusterPlan, shell_quote};
+use super::new_cluster_commands::NewClusterPlan;
 use super::printer::Printer;
 use super::tables;
+use super::user_text::printable;
 
 /// Options of `raftctl recover`.
 #[derive(Debug, Clone, Args)]
@@ -120,8 +121,8 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
         let text = format!(
             "This would write the member's evidence about entry {entry} into its data directory. The node must be stopped, \
              and does not start while that file is there. Nothing was changed yet.\n\n\
-             To go on: raftctl recover --data-dir {} --evidence-for {entry} --yes",
-            quote_path(path)
+             To go on: {} --yes",
+            recover_command(path).option("--evidence-for", entry)
         );
         return out.print(|| text, [json!({ "file": null, "done": false })]);
     }
@@ -129,29 +130,23 @@ fn write_evidence(options: &RecoverOptions, entry: LogIndex, out: Printer) -> Re
     let text = format!(
         "Copy {} to the member that you recover, and leave the original here: it keeps this node from starting.\n\
          To give up the recovery, delete the file and its copies.",
-        file.display()
+        printable(file.display())
     );
     out.print(|| text, [json!({ "file": file.to_string_lossy(), "done": true })])
 }
 
-fn quote_path(path: &Path) -> String {
-    shell_quote(&path.to_string_lossy())
+fn recover_command(data_dir: &Path) -> CommandLine {
+    CommandLine::raftctl("recover").path("--data-dir", data_dir)
 }
 
 /// Returns the command that drops the fatal entry, with the files that were given and with `more`.
-fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item = String>) -> String {
-    let list = |name: &str, values: Vec<String>| {
-        if values.is_empty() { String::new() } else { format!(" --{name} {}", values.join(" ")) }
-    };
-    let numbers = |name, values: &[u64]| list(name, values.iter().map(u64::to_string).collect());
-    format!(
-        "raftctl recover --data-dir {} --fatal-entry{}{}{}{}",
-        quote_path(&options.data_dir),
-        numbers("without-proof", options.without_proof.as_slice()),
-        numbers("group", options.group.as_slice()),
-        numbers("lost", &options.lost),
-        list("evidence", options.evidence.iter().map(|file| quote_path(file)).chain(more).collect()),
-    )
+fn cut_command(options: &RecoverOptions, more: impl IntoIterator<Item = PathBuf>) -> CommandLine {
+    recover_command(&options.data_dir)
+        .fixed("--fatal-entry")
+        .optional("--without-proof", options.without_proof)
+        .optional("--group", options.group)
+        .numbers("--lost", &options.lost)
+        .paths("--evidence", options.evidence.iter().cloned().chain(more))
 }
 
 /// Adds the next commands to an error.
@@ -164,16 +159,15 @@ fn explain_refusal(error: RecoveryError, options: &RecoverOptions) -> Failure {
         }
     };
     match &error {
-        RecoveryError::Cut(EvidenceMissing { index, nodes, .. }) => Failure::EvidenceMissing {
-            steps: format!(
-                "{error}. Nothing was changed.\n\
-                 1. Stop each of these nodes with SIGTERM if it still runs, and run this on its machine:\n     \
-                 raftctl recover --data-dir ITS_DIRECTORY --evidence-for {index} --yes\n\
-                 2. Copy the files that this writes to here, and run:\n     {}\n{if_lost}",
-                cut_command(options, nodes.iter().map(|node| format!("evidence-{node}")))
-            ),
-        },
-        RecoveryError::Cut(OtherDirectory { .. }) => Failure::ProofMissing { steps: format!("{error}. {if_lost}") },
+        RecoveryError::Cut(EvidenceMissing { index, nodes, .. }) => failure_in_lines([
+            format!("{error}. Nothing was changed."),
+            "1. Stop each of these nodes with SIGTERM if it still runs, and run this on its machine:".to_owned(),
+            format!("     {} --yes", recover_command(Path::new("ITS_DIRECTORY")).option("--evidence-for", index)),
+            "2. Copy the files that this writes to here, and run:".to_owned(),
+            format!("     {}", cut_command(options, nodes.iter().map(|node| format!("evidence-{node}").into()))),
+            if_lost.to_owned(),
+        ]),
+        RecoveryError::Cut(OtherDirectory { .. }) => failure_in_lines([format!("{error}. {if_lost}")]),
         RecoveryError::Cut(NotStopped { .. } | MayHaveApplied { .. } | MembersUnknown { .. } | SeveralGroups)
             if options.without_proof.is_none() =>
         {
@@ -207,13 +201,13 @@ fn describe_fatal_entry(recovery: &RecoveryReport) -> String {
                  recovery drops it."
             .to_owned(),
     };
-    format!("The node has stopped at entry {index}: {reason}\n{outcome}\n")
+    format!("The node has stopped at entry {index}: {}\n{outcome}\n", printable(reason))
 }
 
 /// Returns a description of what `raftctl recover` would do.
 fn describe_plan(recovery: &RecoveryReport, path: &Path) -> String {
     let RecoveryReport { node_id, cluster, groups, .. } = recovery;
-    let path = shell_quote(&path.to_string_lossy());
+    let command = recover_command(path);
     let mut text =
         format!("Node {node_id} can become the only member of cluster {cluster:?}. Nothing was changed yet.\n\n");
     groups.iter().for_each(|group| text.push_str(&describe_group_data(recovery, group)));
@@ -224,10 +218,10 @@ fn describe_plan(recovery: &RecoveryReport, path: &Path) -> String {
 Writes that were acknowledged are lost if this node did not have them. Writes that were in progress may have happened.
 
 Do this only if a majority of the voters is lost for good. If they can be started again, start them instead.
-If other nodes are left, run `raftctl inspect` on each of them first. Recover only one: the one whose last entry has the
+If other nodes are left, run `raftctl inspect DIR` on each of them first. Recover only one: the one whose last entry has the
 highest term, and among those the highest index. Stop all others.
 
-To go on: raftctl recover --data-dir {path} --yes"
+To go on: {command} --yes"
     ));
     text
 }
@@ -269,8 +263,9 @@ fn describe_losses(group: &GroupRecovery) -> String {
 /// Returns the lines that name the damaged places.
 fn describe_damage(recovery: &RecoveryReport) -> String {
     let places = recovery.damage.iter().take(PLACES_MAX);
-    let places =
-        places.map(|place| format!("Damaged: {}, byte {}: {}\n", place.file.display(), place.byte, place.what));
+    let places = places.map(|place| {
+        printable(format!("Damaged: {}, byte {}: {}", place.file.display(), place.byte, place.what)) + "\n"
+    });
     let more = recovery.damage.len().checked_sub(PLACES_MAX).filter(|more| *more > 0);
     let more = more.map(|more| format!("{more} more places are damaged; --json lists them.\n"));
     places.chain(more).chain(recovery.ends_abruptly.then(|| format!("{ENDS_ABRUPTLY}\n"))).collect()
@@ -295,20 +290,19 @@ fn describe_result(recovery: &RecoveryReport, path: &Path, note: &str, fatal_ent
     );
     text.push_str(note);
     if let Some(copy) = copy {
-        text.push_str(&format!("The data directory as it was before: {}\n", copy.display()));
+        text.push_str(&format!("The data directory as it was before: {}\n", printable(copy.display())));
     }
     let addresses = groups.first().map(|group| &group.addresses);
     let own = addresses.and_then(|addresses| addresses.get(node_id)).map_or("HOST:PORT", String::as_str);
     let others = addresses.into_iter().flatten().filter(|(id, _)| *id != node_id);
     let others: Vec<(u64, &str)> = others.map(|(id, address)| (id.get(), address.as_str())).collect();
-    let data_dir = &path.to_string_lossy();
     let program = &raft_actor_server::internal::read_text_file(&path.join(PROGRAM_FILE)).unwrap_or_default();
     let beginning = NewClusterPlan {
         program,
         cluster,
         node: node_id.get(),
         address: own,
-        data_dir,
+        data_dir: path,
         others: &others,
         is_copy: false,
     };
@@ -324,7 +318,7 @@ fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) ->
     entry.lost = options.lost.iter().copied().map(Into::into).collect();
     let explain = |error| match error {
         RecoveryError::Cut(CutRefusal::GroupUnknown { ref groups, .. }) if !groups.is_empty() => {
-            Failure::ProofMissing { steps: format!("{error}, and name it with --group. Nothing was changed") }
+            failure_in_lines([format!("{error}, and name it with --group. Nothing was changed")])
         }
         error => explain_refusal(error, options),
     };
@@ -360,20 +354,20 @@ fn run_without_proof(options: &RecoverOptions, index: LogIndex, out: Printer) ->
 fn describe_dropped(done: &DroppedEntries, options: &RecoverOptions) -> String {
     let Some((first, last)) = done.dropped else { return String::new() };
     let are = if options.yes { "is" } else { "would be" };
-    let log = format!("PROGRAM log --from {first} --data-dir");
-    let dir = quote_path(&options.data_dir);
+    let log = |dir: &Path| CommandLine::program("PROGRAM").fixed("log").option("--from", first).path("--data-dir", dir);
     let group = done.group;
     let what = if first == last { format!("entry {first}") } else { format!("each of the entries {first} to {last}") };
     let (what, rest) = match done.recovery.as_ref().map(|recovery| &recovery.copy) {
         Some(copy) => {
-            let dir = copy.as_deref().map_or(dir, quote_path);
-            (what, format!("`{log} {dir}` prints the commands. The other members join again with empty directories."))
+            let log = log(copy.as_deref().unwrap_or(&options.data_dir));
+            (what, format!("`{log}` prints the commands. The other members join again with empty directories."))
         }
         None if options.yes => (format!("{what} of group {group}"), "All other groups stay as they are.".to_owned()),
         None => (
             format!("{what} of group {group}"),
             format!(
-                "`{log} {dir} --group {group}` prints the commands. No copy is kept. All other groups stay as they are."
+                "`{}` prints the commands. No copy is kept. All other groups stay as they are.",
+                log(&options.data_dir).option("--group", group)
             ),
         ),
     };
@@ -386,29 +380,25 @@ fn describe_dropped(done: &DroppedEntries, options: &RecoverOptions) -> String {
 /// Adds the option `--without-proof` to a refusal that only the proof is missing for.
 fn offer_without_proof(refusal: Failure, options: &RecoverOptions) -> Failure {
     let groups = inspect(&options.data_dir).map(|found| found.groups).unwrap_or_default();
-    let mut steps = format!("{refusal}.\n");
-    let mut has_named = false;
+    let mut steps = Vec::new();
     for (group, index) in groups.iter().filter_map(|found| Some((found.group, found.unfinished_entry?))) {
-        let (of_group, option) = match groups.len() {
-            1 => Default::default(),
-            _ => (format!(" of group {group}"), format!(" --group {group}")),
-        };
-        let command = cut_command(options, []);
-        _ = write!(
-            steps,
-            "This node has not finished entry {index}{of_group}. To see what is lost without the proof:\n  "
-        );
-        _ = writeln!(steps, "{command} --without-proof {index}{option}");
-        has_named = true;
+        let group = (groups.len() > 1).then_some(group);
+        let of_group = group.map(|group| format!(" of group {group}")).unwrap_or_default();
+        steps.push(format!(
+            "This node has not finished entry {index}{of_group}. To see what is lost without the proof:"
+        ));
+        let command = cut_command(options, []).option("--without-proof", index).optional("--group", group);
+        steps.push(format!("  {command}"));
     }
-    if !has_named {
+    if steps.is_empty() {
         if matches!(refusal, Failure::FatalEntryOfShard) {
             return refusal;
         }
-        steps.push_str(
+        steps.push(
             "With --without-proof INDEX, this command needs no proof, and lists what is lost. To learn the index, \
-             start the members again, until one logs that its last run has not finished an entry",
+             start the members again, until one logs that its last run has not finished an entry"
+                .to_owned(),
         );
     }
-    Failure::ProofMissing { steps: steps.trim_end().to_owned() }
+    failure_in_lines([format!("{refusal}.")].into_iter().chain(steps))
 }

@@ -8,6 +8,7 @@ use super::groups;
 use super::node_client::NodeClient;
 use super::printer::Printer;
 use super::tables::format_ids;
+use super::user_text::printable;
 
 /// Gives every member the state of one, after `raftctl check` has found a difference. The others keep their old states in files
 #[derive(Debug, clap::Args)]
@@ -30,7 +31,12 @@ pub(super) fn run(node: &NodeClient, out: Printer, options: &RepairOptions) -> R
             "all members have the state of node {} at entry {}; repaired: {repaired}",
             options.from, answer.index
         )];
-        lines.extend(answer.old_states.iter().map(|(id, path)| format!("  the old state of node {id} is in {path}")));
+        lines.extend(
+            answer
+                .old_states
+                .iter()
+                .map(|(id, path)| format!("  the old state of node {id} is in {}", printable(path))),
+        );
         lines.extend((lines.len() > 1).then(|| "Remove these files when you no longer need them.".to_owned()));
         lines.join("\n")
     };

@@ -1,6 +1,5 @@
 //! `raftctl restore`: begins a new cluster with a backup.
 
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -15,13 +14,15 @@ use raft_transport::tcp::{AddressError, NodeAddress};
 use serde_json::json;
 
 use super::backup_file::CheckedBackup;
+use super::command_line::CommandLine;
 use super::entity_backup::{EntityBackup, MIRROR_WARNING, describe};
 use super::errors::{Failure, file_error};
 use super::file_owner::run_preserving_owner;
-use super::new_cluster_commands::{COPY_ADVICE, COPY_OPTION, NewClusterPlan, guess_http_address, shell_quote};
+use super::new_cluster_commands::{COPY_ADVICE, COPY_OPTION, NewClusterPlan, guess_http_address};
 use super::node_client::NodeClient;
-use super::printer::Printer;
+use super::printer::{Printer, warn};
 use super::progress::ProgressLine;
+use super::user_text::printable;
 use super::{backup_file, tables};
 
 const EXAMPLE: &str = "\
@@ -78,13 +79,16 @@ enum Restored {
 }
 
 pub(super) fn restore(out: Printer, options: &RestoreOptions, data_dir: &Path) -> Result<(), Failure> {
-    let (restored, note) = run_preserving_owner(data_dir, || match backup_file::open(&options.file, data_dir, out)? {
-        CheckedBackup::Group(backup) => Ok(Restored::Group(Box::new(restore_group(*backup, options, data_dir)?))),
-        CheckedBackup::Entities(_) if options.keep_indexes || options.above.is_some() => Err(Failure::WrongOptions(
-            "the clock chooses the indexes of restored entities; leave out --keep-indexes and --above",
-        )),
-        CheckedBackup::Entities(backup) => backup.leave_in(data_dir).map(Restored::Entities),
-    })?;
+    let (restored, note) =
+        run_preserving_owner(data_dir, || match backup_file::open(&options.file, Some(data_dir), out)? {
+            CheckedBackup::Group(backup) => Ok(Restored::Group(Box::new(restore_group(*backup, options, data_dir)?))),
+            CheckedBackup::Entities(_) if options.keep_indexes || options.above.is_some() => {
+                Err(Failure::WrongOptions(
+                    "the clock chooses the indexes of restored entities; leave out --keep-indexes and --above",
+                ))
+            }
+            CheckedBackup::Entities(backup) => backup.leave_in(data_dir).map(Restored::Entities),
+        })?;
     match restored {
         Restored::Group(group) => report(out, options, data_dir, *group, note),
         Restored::Entities(summary) => print_next_steps(out, options, data_dir, &summary, &note),
@@ -156,7 +160,6 @@ fn next_steps(
 ) -> String {
     let RestoreReport { cluster, node, address, continues_above, .. } = restored;
     let index = info.position.index;
-    let data_dir = &data_dir.to_string_lossy();
     let program = info.program.as_deref().unwrap_or_default();
     let is_copy = *cluster != info.cluster;
     let beginning = NewClusterPlan { program, cluster, node: node.get(), address, data_dir, others, is_copy };
@@ -165,7 +168,7 @@ fn next_steps(
         "{} has the state of cluster {:?} after entry {index}, as a new cluster with node {node} alone.\n\
          Its indexes continue above {continues_above}.\n\
          Restore on one node only: a second restore would begin a second cluster.\n{note}{warning}{}",
-        shell_quote(data_dir),
+        printable(data_dir.display()),
         info.cluster,
         beginning.commands()
     )
@@ -176,6 +179,7 @@ fn warn_of_old_address(info: &BackupInfo, address: &str) -> String {
     let Some((node, _)) = info.configuration.addresses.iter().find(|(_, old)| old.as_str() == address) else {
         return String::new();
     };
+    let address = printable(address);
     format!(
         "Warning: {address} is the address of node {node} in the old cluster. If that cluster still runs, the copy could take that node's \
          ports and its clients. Restore again into another directory, with a free address such as --address 127.0.0.1:7199.\n"
@@ -193,13 +197,15 @@ fn print_next_steps(
     let (contents, mut object) = describe(data_dir, summary);
     object["file"] = json!(options.file);
     object["data_dir"] = json!(data_dir);
-    let id = options.id;
-    let data_dir = shell_quote(&data_dir.to_string_lossy());
-    let cluster = shell_quote(options.cluster.as_ref().unwrap_or(&summary.cluster));
+    let cluster = options.cluster.as_ref().unwrap_or(&summary.cluster);
     let address = options.address.as_deref().unwrap_or("HOST:PORT");
     let http = guess_http_address(address);
     let is_copy = options.cluster.as_ref().is_some_and(|name| *name != summary.cluster);
     let pause = if is_copy { COPY_OPTION } else { "" };
+    let start = CommandLine::program("PROGRAM").fixed("node").option("--id", options.id).option("--cluster", cluster);
+    let start = start.path("--data-dir", data_dir).option("--listen", address).option("--http", &http);
+    let join = CommandLine::default().fixed("--join").fixed(pause);
+    let add = CommandLine::add_through(&format!("http://{http}"), "ID", "HOST:PORT");
     let last_advice = if is_copy {
         format!("{COPY_ADVICE}\nA backup of entities names no hosts, so choose addresses that no old host uses.")
     } else {
@@ -208,15 +214,15 @@ fn print_next_steps(
     let text = format!(
         "{contents}.\n{note}{MIRROR_WARNING}\n\
          Start one host on it, with your program and your other options. It founds a new cluster, and restores all shards:\n  \
-         PROGRAM node --id {id} --cluster {cluster} --data-dir {data_dir} --listen {address} --http {http} --join{pause}\n\
-         Start each other host with --join{pause} and an empty directory, and add it. Do not run raftctl init:\n  \
-         raftctl --node http://{http} add ID=HOST:PORT\n\
+         {start} {join}\n\
+         Start each other host with {join} and an empty directory, and add it. Do not run raftctl init:\n  \
+         {add}\n\
          For an embedded node, leave out the word node, and add its scope to the URL.\n\
          If one host cannot hold all entities, found an empty cluster instead, and restore without --data-dir.\n\
          {last_advice}"
     );
     if out.json {
-        warn_of_mirrors_on_stderr();
+        warn(MIRROR_WARNING);
     }
     out.print(|| text, [object])
 }
@@ -224,8 +230,7 @@ fn print_next_steps(
 /// Restores a backup into a new cluster that runs. A damaged file is refused before the cluster gets any of it.
 pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(), Failure> {
     let timeout = node.time_left();
-    let CheckedBackup::Entities(EntityBackup { file, summary }) = backup_file::open(path, &std::env::temp_dir(), out)?
-    else {
+    let CheckedBackup::Entities(EntityBackup { file, summary }) = backup_file::open(path, None, out)? else {
         return Err(Failure::WrongOptions(
             "this is a backup of one group, which is restored into a directory; add --data-dir DIR",
         ));
@@ -241,7 +246,7 @@ pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(),
         answer => drop(answer?),
     }
     if out.json {
-        warn_of_mirrors_on_stderr();
+        warn(MIRROR_WARNING);
     } else {
         out.print(|| MIRROR_WARNING.to_owned(), [])?;
     }
@@ -253,8 +258,4 @@ pub(super) fn upload(node: &NodeClient, out: Printer, path: &Path) -> Result<(),
         || format!("{entities} entities of cluster {cluster:?} are restored, and all {shards} shards serve"),
         [answer.json()],
     )
-}
-
-fn warn_of_mirrors_on_stderr() {
-    let _ = writeln!(io::stderr(), "raftctl: {MIRROR_WARNING}");
 }

@@ -6,17 +6,13 @@ use std::time::Duration;
 use super::progress::format_size;
 use super::reports::{Groups, Host};
 use super::tables::{format_cell, format_id_set, format_ids, new_table};
+use super::user_text::printable;
 
 /// Maximum number of different problems that get a sentence.
 const SENTENCES_MAX: usize = 12;
 
 fn format_age(millis: Option<u64>) -> Option<String> {
     Some(humantime::format_duration(Duration::from_secs(millis? / 1_000)).to_string())
-}
-
-/// Keeps the control characters in users' text from the terminal.
-fn printable(text: &str) -> String {
-    text.replace(char::is_control, " ")
 }
 
 pub(super) fn format_table(listing: &Groups) -> String {
@@ -41,7 +37,7 @@ pub(super) fn format_table(listing: &Groups) -> String {
             shard.raft.group.to_string(),
             format_cell(shard.raft.leader_id),
             format_id_set(&shard.raft.voters),
-            printable(&format_id_set(&shard.zones)),
+            format_id_set(&shard.zones),
             format_cell(shard.moving_to.as_ref().and_then(format_ids).map(|hosts| hosts + &since)),
             format_cell(shard.entities),
             format_cell(shard.size_bytes.map(format_size)),

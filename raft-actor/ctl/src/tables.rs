@@ -2,11 +2,31 @@
 
 use std::fmt::Display;
 
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::{CellAlignment, presets};
 use raft_actor::handle::JoiningNode;
 
+use super::command_line::CommandLine;
 use super::members::Member;
 use super::reports::{Builds, CannotApply, PeerStatus, Slowness, Status};
+use super::user_text::printable;
+
+/// A table without borders. Each row is one line, whatever its cells hold.
+pub(super) struct Table(comfy_table::Table);
+
+impl Table {
+    pub(super) fn add_row(&mut self, cells: impl IntoIterator<Item: Display>) {
+        self.0.add_row(Vec::from_iter(cells.into_iter().map(printable)));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Formats the table without spaces at the ends of its lines.
+    pub(super) fn trim_fmt(&self) -> String {
+        self.0.trim_fmt()
+    }
+}
 
 /// Formats a status with one line for each field, followed by the leader's view of the other members.
 pub(super) fn format_status(status: &Status) -> String {
@@ -98,7 +118,9 @@ pub(super) fn format_status(status: &Status) -> String {
     }
     let mut text = table.trim_fmt();
     let mut table = new_table(["PEER", "MATCH", "STATE", "LAST CONTACT"]);
-    table.add_rows(status.peers.iter().map(|(id, peer)| [vec![id.to_string()], format_progress(Some(peer))].concat()));
+    for (id, peer) in &status.peers {
+        table.add_row([vec![id.to_string()], format_progress(Some(peer))].concat());
+    }
     if !table.is_empty() {
         text.push_str("\n\n");
         text.push_str(&table.trim_fmt());
@@ -161,8 +183,9 @@ fn format_labels(member: &Member<'_>) -> String {
     if labels.is_empty() { "-".to_owned() } else { labels.join(" ") }
 }
 
-/// Formats a line for each node that waits to be added, with the command that adds it through the node at `url`.
-pub(super) fn format_joining(newcomers: &[JoiningNode], url: &str) -> String {
+/// Formats a line for each node that waits to be added, with the command that adds it through the node at `url`, with
+/// these further options.
+pub(super) fn format_joining(newcomers: &[JoiningNode], url: &str, options: &CommandLine) -> String {
     let line = |JoiningNode { node_id: id, address, is_reached, has_other_disk, .. }: &JoiningNode| {
         let (address, warning) = match (address.as_str(), is_reached) {
             ("", _) => ("HOST:PORT", "; it does not know where others reach it".to_owned()),
@@ -170,7 +193,8 @@ pub(super) fn format_joining(newcomers: &[JoiningNode], url: &str) -> String {
             (address, true) => (address, String::new()),
             (address, false) => (address, format!("; {url} cannot connect to it at {address}, which its log explains")),
         };
-        format!("\nnode {id} waits to be added{warning}: raftctl --node {url} add {id}={address}")
+        let add = CommandLine::add_through(url, id, address).options_of(options);
+        format!("\nnode {id} waits to be added{}: {add}", printable(warning))
     };
     newcomers.iter().map(line).collect()
 }
@@ -215,9 +239,9 @@ pub(super) fn format_cell(value: Option<impl Display>) -> String {
 }
 
 fn borderless_table() -> Table {
-    let mut table = Table::new();
+    let mut table = comfy_table::Table::new();
     table.load_style(presets::NOTHING);
-    table
+    Table(table)
 }
 
 /// Formats ids as `1, 2, 3`, and an empty set as `-`.
@@ -227,8 +251,8 @@ pub(super) fn format_id_set(ids: impl IntoIterator<Item: Display>) -> String {
 
 pub(super) fn new_table<const N: usize>(header: [&str; N]) -> Table {
     let mut table = borderless_table();
-    table.set_header(header);
-    if let Some(column) = header.iter().position(|name| *name == "MATCH").and_then(|at| table.column_mut(at)) {
+    table.0.set_header(header);
+    if let Some(column) = header.iter().position(|name| *name == "MATCH").and_then(|at| table.0.column_mut(at)) {
         column.set_cell_alignment(CellAlignment::Right);
     }
     table
@@ -236,6 +260,13 @@ pub(super) fn new_table<const N: usize>(header: [&str; N]) -> Table {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn name_of_the_cluster_stays_in_its_row() {
+        let status = super::Status { cluster: "a\nrole\u{1b}[2J".into(), ..Default::default() };
+        let text = super::format_status(&status);
+        assert!(text.lines().next().is_some_and(|line| line.ends_with(r"of cluster a\nrole\u{1b}[2J")), "{text}");
+    }
+
     #[test]
     fn status_shows_a_refused_migration() {
         let reason = "migration 2 was refused: no such table: users";

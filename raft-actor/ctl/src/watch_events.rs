@@ -40,7 +40,7 @@ impl Event {
 pub(super) fn watch(node: &NodeClient, out: Printer, only: &[String]) -> Result<(), Failure> {
     for event in node.event_lines(None)?.filter_map(|line| serde_json::from_str::<Received<Event>>(&line).ok()) {
         if only.is_empty() || only.iter().any(|name| event.has_name(name)) {
-            out.print(|| format_event(&event), [event.json()])?;
+            out.print_line(|| format_event(&event), [event.json()])?;
         }
     }
     Err(Failure::StreamEnded { url: node.url().to_owned() })

@@ -126,7 +126,7 @@ impl BackupWriter {
     ///
     /// # Errors
     /// The errors of [`BackupFile::open`] if the backup is incomplete or damaged, [`BackupError::Exists`],
-    /// [`BackupError::Io`]. What was written is then removed.
+    /// [`BackupError::Io`]. What was written is then removed, unless only the sync of its directory has failed.
     ///
     /// [`BackupFile::open`]: super::BackupFile::open
     pub fn finish(mut self) -> Result<BackupInfo, BackupError> {
@@ -152,7 +152,11 @@ impl BackupWriter {
         self.disk.rename(&self.partial, &self.path).map_err(io_error("rename", &self.partial))?;
         self.is_complete = true;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        self.disk.sync_directory(directory).map_err(io_error("sync", directory))
+        match self.disk.sync_directory(directory) {
+            // Some network shares have no such call. The file itself is synced, and nothing more can be done there.
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+            outcome => outcome.map_err(io_error("sync", directory)),
+        }
     }
 }
 

@@ -39,10 +39,10 @@ pub(crate) fn start_and_init(mut cluster: ProcessCluster) -> ProcessCluster {
 }
 
 /// As much of a WebSocket as the chat needs (RFC 6455).
-struct Socket(BufReader<TcpStream>);
+pub(crate) struct Socket(BufReader<TcpStream>);
 
 impl Socket {
-    fn open(address: &str, path: &str) -> io::Result<Self> {
+    pub(crate) fn open(address: &str, path: &str) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(DEADLINE))?;
         let upgrade = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
@@ -55,14 +55,14 @@ impl Socket {
         Ok(Self(stream))
     }
 
-    fn say(&mut self, id: &str) -> io::Result<()> {
+    pub(crate) fn say(&mut self, id: &str) -> io::Result<()> {
         let line = json!({ "id": id, "text": "hello" }).to_string();
         let head = [0x81, 0x80 | u8::try_from(line.len()).expect("a short line"), 0, 0, 0, 0];
         self.0.get_mut().write_all(&[&head, line.as_bytes()].concat())
     }
 
     /// Returns `None` when the connection has ended.
-    fn receive(&mut self) -> Option<Value> {
+    pub(crate) fn receive(&mut self) -> Option<Value> {
         let mut pair = || {
             let mut pair = [0; 2];
             self.0.read_exact(&mut pair).ok().map(|()| pair)

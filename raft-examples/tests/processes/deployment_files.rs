@@ -121,6 +121,7 @@ fn embedded_pods_are_probed_upgraded_backed_up_and_restored() {
         cluster.add_command("-c").args.push(command);
     }
     assert!(manifest.contains("{name: RAFT_SECRET_FILE, value: /etc/lobby/secret}"), "{manifest}");
+    assert!(manifest.contains("{name: tmp, mountPath: /tmp}"), "the root is read-only, and export needs space");
     succeed(&cluster, "$CTL secret > secret");
     let mut cluster = cluster.started();
     cluster.expect("the nodes have met", |cluster| {

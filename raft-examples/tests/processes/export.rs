@@ -1,13 +1,12 @@
 //! `raftctl export`, from running nodes and from the backups of earlier releases.
 
 use std::fs;
-use std::io::Write;
 use std::path::Path;
-use std::process::Command;
 
 use raft_actor::Snapshot;
 use raft_actor::backup::write_from_state;
 use raft_actor::collections::StateMap;
+use raft_test_support::tools;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::run_in_shell;
@@ -31,23 +30,9 @@ fn write_grants(file: &Path, count: u64) {
     write_from_state(file, "test", &mut state.as_slice()).expect("a file");
 }
 
-/// Returns whether `jq` is installed. Without it, the test is skipped, but in CI it fails.
-fn has_jq() -> bool {
-    let is_installed = Command::new("jq").arg("--version").output().is_ok();
-    if !is_installed {
-        assert!(std::env::var_os("CI").is_none(), "CI needs jq: apt-get install jq");
-        // Do not use `eprintln!`, because the test runner hides its output when a test passes.
-        let _ = writeln!(
-            std::io::stderr(),
-            "SKIPPED jq_reads_an_export_without_changing_a_value: there is no jq on the PATH"
-        );
-    }
-    is_installed
-}
-
 #[test]
 fn jq_reads_an_export_without_changing_a_value() {
-    if !has_jq() {
+    if tools::find("jq").is_none() {
         return;
     }
     let place = tempfile::tempdir().expect("a temporary directory");
@@ -79,7 +64,10 @@ fn running_node_is_exported_like_its_backup() {
     assert!(shell("$0 --node $node export --possibly-old 2>&1").contains("is possibly old"));
     assert!(shell("! $0 --node $node export --path value 2>&1").contains("It has: values, ends"));
     assert!(shell("! $0 --node $node export --type cart 2>&1").contains("choose a part of it with --path"));
-    assert!(shell("! TMPDIR=missing $0 --node $node export 2>&1").contains("$TMPDIR"));
+    for source in ["", "-"] {
+        let refusal = shell(&format!("! TMPDIR=missing $0 --node $node export {source} 2>&1 < lines"));
+        assert!(refusal.contains("Set $TMPDIR to a writable directory"), "{refusal}");
+    }
 }
 
 #[test]

@@ -163,7 +163,8 @@ fn rolling_restart_of_orders_repeats_no_payment_call() {
 fn paused_payments_wait_through_a_restart_until_they_are_resumed() {
     let (mut site, calls) = start_orders(1);
     site.fail(1, "jobs pause refund", "no such type of job");
-    assert_eq!(site.succeed(1, "jobs pause charge").trim(), "charge is paused until raftctl jobs resume charge");
+    let paused = site.succeed(1, "jobs pause charge");
+    assert!(paused.starts_with("charge is paused until raftctl jobs resume charge --node http://"), "{paused}");
     place(&site.http, 1, 0..3);
     assert!(site.host(1).terminate().success());
     site.start(1);

@@ -13,6 +13,7 @@ use raft_transport::tls::{CertificateName, PemFile, Secret, Tls, TlsError};
 use serde_json::{Value, json};
 
 use super::options::{IssueOptions, Kind};
+use crate::command_line::CommandLine;
 use crate::errors::Failure;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -38,15 +39,15 @@ impl IssuedCert {
 impl fmt::Display for IssuedCert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let certificate = self.certificate.display();
-        let Some(key) = self.key.as_deref().map(Path::display) else {
+        let Some(key_path) = &self.key else {
             return write!(f, "{certificate} has the CAs of the secret, with which a client recognizes the nodes");
         };
+        let key = key_path.display();
         match &self.ca {
-            Some(ca) if self.is_node => write!(
-                f,
-                "created {certificate}; give its node --tls-ca {} --tls-cert {certificate} --tls-key {key}",
-                ca.display()
-            ),
+            Some(ca) if self.is_node => {
+                let options = CommandLine::default().path("--tls-ca", ca).path("--tls-cert", &self.certificate);
+                write!(f, "created {certificate}; give its node {}", options.path("--tls-key", key_path))
+            }
             Some(ca) => write!(f, "created {certificate} and {key}; the client also needs {}", ca.display()),
             None => write!(
                 f,
@@ -218,6 +219,13 @@ mod tests {
             let mode = fs::metadata(dir.join(key)).expect("it exists").permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{key}");
         }
+    }
+
+    #[test]
+    fn printed_options_quote_their_paths() {
+        let [certificate, key, ca] = ["a b/1.pem", "a b/1.key", "a b/ca.pem"].map(PathBuf::from);
+        let text = IssuedCert { certificate, key: Some(key), ca: Some(ca), is_node: true }.to_string();
+        assert!(text.ends_with(" --tls-ca 'a b/ca.pem' --tls-cert 'a b/1.pem' --tls-key 'a b/1.key'"), "{text}");
     }
 
     #[test]

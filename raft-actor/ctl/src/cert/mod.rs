@@ -14,7 +14,7 @@ pub(crate) use options::CertOptions;
 #[cfg(feature = "tls")]
 pub(super) fn create(cert: &CertOptions, secret: Option<&Path>, out: Printer) -> Result<(), Failure> {
     let created = issue::create(&cert.kind, secret)?;
-    let text = || created.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
+    let text = || created.iter().map(super::user_text::printable).collect::<Vec<_>>().join("\n");
     out.print(text, created.iter().map(issue::IssuedCert::json))
 }
 

@@ -12,7 +12,7 @@ use std::io::Write;
 
 use super::error::{ExportError, KEY_BYTES_MAX, KEY_LEVELS_MAX, LEVELS_MAX, Result};
 use super::input::{Input, Token};
-use super::text::{SHORT_BYTES, is_plain_ascii, push_escaped, push_hex};
+use super::text::{push_escaped, push_hex};
 
 /// Number of bytes that are collected before they are written.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -73,7 +73,7 @@ impl<'a> JsonWriter<'a> {
     /// Appends a text as it is, whatever it looks like.
     pub(super) fn push_name(&mut self, name: &str) {
         self.push("\"");
-        push_escaped(&mut self.buffer, name.as_bytes());
+        push_escaped(&mut self.buffer, name);
         self.push("\"");
     }
 
@@ -189,7 +189,7 @@ impl<'a> JsonWriter<'a> {
         let start = self.hold_value(input, token)?;
         if self.buffer[start..].contains(&b'"') {
             let json = self.buffer.split_off(start);
-            push_escaped(&mut self.buffer, &json);
+            push_escaped(&mut self.buffer, str::from_utf8(&json).expect("JSON is text"));
         }
         Ok(())
     }
@@ -203,32 +203,18 @@ impl<'a> JsonWriter<'a> {
     }
 
     /// Writes a text without its quotes.
-    #[inline(always)]
-    fn write_characters(&mut self, input: &mut Input<'_>, length: usize) -> Result<()> {
-        if let Some(block) = input.buffered().first_chunk::<SHORT_BYTES>()
-            && is_plain_ascii(block, length)
-        {
-            // To copy a fixed size takes two instructions, and any other size takes a call.
-            let end = self.buffer.len() + length;
-            self.buffer.extend_from_slice(block);
-            self.buffer.truncate(end);
-            input.advance(length);
-            return Ok(());
-        }
-        self.write_long_characters(input, length)
-    }
-
-    fn write_long_characters(&mut self, input: &mut Input<'_>, mut left: usize) -> Result<()> {
+    fn write_characters(&mut self, input: &mut Input<'_>, mut left: usize) -> Result<()> {
         /// Maximum length of a character.
         const CHARACTER_BYTES_MAX: usize = 4;
         while left > 0 {
             let piece = input.peek(left.min(CHARACTER_BYTES_MAX), left)?;
             // A piece may end within a character, which then begins the next piece.
-            let valid = str::from_utf8(piece).map_or_else(|error| error.valid_up_to(), str::len);
+            let text = piece.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+            let valid = text.len();
             if valid == 0 {
                 return Err(ExportError::NotSerde);
             }
-            push_escaped(&mut self.buffer, &piece[..valid]);
+            push_escaped(&mut self.buffer, text);
             input.advance(valid);
             left -= valid;
             self.flush_if_full()?;

@@ -35,7 +35,7 @@ use crate::backup_file::{self, CheckedBackup};
 use crate::entity_backup::unusable;
 use crate::errors::{Failure, not_exported};
 use crate::node_client::{BackupKind, NodeClient};
-use crate::printer::Printer;
+use crate::printer::{Printer, warn};
 
 const EXAMPLE: &str = r#"Examples:
   raftctl export monday.backup                                    # the whole state
@@ -45,7 +45,7 @@ const EXAMPLE: &str = r#"Examples:
   raftctl export --type cart --entity ada                         # one entity
 docs/reference/RAFTCTL.md lists the forms of bytes, large integers and other values that JSON lacks."#;
 
-const SALVAGED: &str = "The backup was salvaged, so it may lack entities and calls. raftctl inspect says which.";
+const SALVAGED: &str = "The backup was salvaged, so it may lack entities and calls. raftctl inspect FILE says which.";
 
 /// Prints the state as JSON, from a backup or from the running cluster. It needs no code of the application
 #[derive(Debug, Default, clap::Args)]
@@ -95,13 +95,12 @@ pub(super) fn run(
         Some(_) if group.is_some() => {
             return Err(Failure::WrongOptions("a file is exported as a whole; leave out --group"));
         }
-        Some(file) => backup_file::open(file, &std::env::temp_dir(), out)?,
+        Some(file) => backup_file::open(file, None, out)?,
         None => backup_file::download(&node()?, kind, out)?,
     };
     // An export has the same data as a backup, so a new file gets the same permissions.
     restrict_stdout();
     let mut stdout = io::stdout().lock();
-    let warn = |warning| drop(writeln!(io::stderr(), "raftctl: {warning}"));
     match backup {
         CheckedBackup::Group(backup) => {
             if backup.info().may_be_old {

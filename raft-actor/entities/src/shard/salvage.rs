@@ -72,7 +72,7 @@ impl SalvagedShard {
             }
             None | Some((_, _, Cause::Call)) => "",
             Some((name, key, Cause::Message | Cause::Cycle(_))) if sets_aside(name, key.as_str()) => {
-                ". The restored cluster sets the messages to that entity aside, until raftctl messages deliver"
+                ". The restored cluster sets the messages to that entity aside; raftctl messages shows how to deliver them"
             }
             Some(_) => ". That handler will run again, so restore with a corrected build",
         };
