@@ -311,6 +311,20 @@ mod tests {
     }
 
     #[test]
+    fn missing_answer_names_the_proxy_of_the_environment() {
+        let mut connection = Connection::new(ELSEWHERE, &Credentials::default()).expect("an address");
+        for proxy in [ureq::Proxy::new("http://127.0.0.1:1").ok(), None] {
+            connection.first.agent = Agent::config_builder().proxy(proxy.clone()).build().new_agent();
+            let text = connection.failure(ureq::Error::ConnectionFailed).to_string();
+            assert_eq!(
+                [text.contains("HTTP_PROXY"), text.contains("--node")],
+                [proxy.is_some(), proxy.is_none()],
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
     fn token_crosses_a_network_only_with_tls_or_insecure() {
         let bases = |address: &str, uses_tls, is_insecure| {
             let mut credentials = Credentials::default();

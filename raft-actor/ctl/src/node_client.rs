@@ -308,6 +308,27 @@ fn is_route_of_server(path: &str) -> bool {
 mod tests {
     use super::*;
 
+    #[test]
+    fn broken_upload_is_not_blamed_on_the_address() {
+        let proxy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = proxy.local_addr().expect("an address").to_string();
+        std::thread::spawn(move || drop(proxy.accept()));
+        let node = NodeClient::new(&address, Duration::from_secs(60), Credentials::default()).expect("a node");
+        let failure = node.upload::<()>("/raft/restore", &mut std::io::repeat(0)).expect_err("it is closed");
+        assert!(matches!(failure, Failure::UploadBroke { .. }), "{failure}");
+    }
+
+    #[test]
+    fn printed_command_keeps_the_node_the_credentials_and_the_group() {
+        let mut credentials = Credentials::default();
+        credentials.options = CommandLine::default().path("--token-file", "my token");
+        let node = NodeClient::new("[::1]:8102/admin", Duration::ZERO, credentials).expect("a node").for_group(Some(7));
+        assert_eq!(
+            node.address_command(CommandLine::raftctl("remove").operand(4)).to_string(),
+            "raftctl remove 4 --node 'http://[::1]:8102/admin' --token-file 'my token' --group 7"
+        );
+    }
+
     /// A command may send several requests. If each had the whole timeout, the command could take three times as long
     /// as the user allowed.
     #[test]

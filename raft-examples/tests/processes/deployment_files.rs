@@ -169,9 +169,8 @@ fn systemd_unit_starts_and_reloads_an_embedded_node() {
     cluster.add_command(&format!("{options} --init")).variables.extend(variables);
     // The unit gives the node no home directory.
     succeed(&cluster, "$CTL secret > secret");
-    cluster.nodes[0]
-        .variables
-        .extend([("LOBBY_SECRET", "secret"), ("HOME", "/dev/null")].map(|(name, value)| (name.into(), value.into())));
+    let variables = [("LOBBY_SECRET", "secret"), ("HOME", "/dev/null"), ("XDG_CONFIG_HOME", "")];
+    cluster.nodes[0].variables.extend(variables.map(|(name, value)| (name.into(), value.into())));
 
     let mut cluster = cluster.started();
     let node = cluster.ports.client(0);

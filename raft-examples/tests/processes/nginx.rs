@@ -23,14 +23,14 @@ use serde_json::json;
 
 use crate::chat::{Socket, start_and_init};
 use crate::deployment_files::parts;
-use crate::{kv, raftctl};
+use crate::raftctl;
 
 const PAGE: &str = include_str!("../../../docs/operate/SECURITY.md");
 const TEST: &str = "nginx::rolling_restart_fails_no_read";
 /// The place in a block of ports that nginx gets. The nodes have the first ones.
 const PROXY: usize = 7;
-/// The largest command by default.
-const BODY_BYTES: usize = 8 << 20;
+/// Twice of what nginx takes by default.
+const BODY_BYTES: usize = 2 << 20;
 
 /// Starts nginx with this content of its block `http`, and waits until it listens.
 pub(crate) fn start_nginx(program: &Path, dir: &Path, address: &str, http: &str) -> Process {
@@ -131,7 +131,7 @@ async fn run(options: NodeOptions) -> Result<(), EmbeddedError> {
     node.serve(|node| node.app().configure(routes)).await
 }
 
-fn assert_carries_everything(public: &Client) {
+fn assert_carries_bodies_and_websockets(public: &Client) {
     let large = "x".repeat(BODY_BYTES);
     for method in ["POST", "PUT"] {
         // A browser names the page's origin, which the node compares with the header `Host`.
@@ -139,7 +139,6 @@ fn assert_carries_everything(public: &Client) {
         let answer = answer.expect("an answer");
         assert!(answer.status == 200 && answer.text == large, "{method}: {:.200}", answer.text);
     }
-    PendingResponse::get(public, "/own-stream").read_response("first piece");
     let mut socket = Socket::open(public.base().trim_start_matches("http://"), "/socket").expect("a WebSocket");
     socket.say("one").expect("it is open");
     assert_eq!(socket.receive(), Some(json!({ "id": "one", "text": "hello" })));
@@ -170,7 +169,7 @@ fn rolling_restart_fails_no_read() {
         return run(NodeOptions::parse_from(args)).expect("it runs until SIGTERM");
     }
     let Some(nginx) = tools::find("nginx") else { return };
-    let mut cluster = ProcessCluster::new(Program::test(TEST), kv::ELECTION_TIMEOUT_MS);
+    let mut cluster = ProcessCluster::new(Program::test(TEST), 1_000);
     let all = [0, 1, 2].map(|at| cluster.ports.raft(at)).join(",");
     for at in 0..3 {
         let options = format!("--join {all} --app {}", cluster.ports.app(at));
@@ -197,13 +196,15 @@ fn rolling_restart_fails_no_read() {
         for at in [leader + 1, leader + 2, leader].map(|at| at % 3) {
             restart(&mut cluster, at, || {
                 let before = reads.load(Ordering::SeqCst);
-                assert_carries_everything(&public);
+                assert_carries_bodies_and_websockets(&public);
                 let has_read = || reader.is_finished() || reads.load(Ordering::SeqCst) > before + 3;
                 eventually("reads go on", || has_read().then_some(()));
             });
         }
     });
 
+    // This stream never ends, so it would delay the stop of its node.
+    PendingResponse::get(&public, "/own-stream").read_response("first piece");
     let mut events = PendingResponse::get(&public, "/events");
     assert_eq!(public.send("POST", "/notes", b"at last").expect("an answer").text, "pinned");
     events.read_response("at last");

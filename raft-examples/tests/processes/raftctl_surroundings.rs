@@ -4,14 +4,16 @@ use raft_test_clusters::{ProcessCluster, Program, eventually};
 use raft_test_support::tools;
 
 use crate::backup::run_in_shell;
+use crate::bank::wait_for_turn;
 use crate::examples::example_path;
 use crate::nginx::start_nginx;
+use crate::raftctl;
 use crate::raftctl::{expect_success_on, run_expecting_failure};
-use crate::{kv, raftctl};
 
 /// Starts one host of the example `bank`, and founds its cluster with these words.
 fn start_bank(init: &[&str]) -> ProcessCluster {
-    let mut cluster = ProcessCluster::new(Program::server(example_path("bank")), kv::ELECTION_TIMEOUT_MS);
+    wait_for_turn();
+    let mut cluster = ProcessCluster::new(Program::server(example_path("bank")), 1_000);
     cluster.add("--join").restart();
     cluster.expect("the host answers", |cluster| cluster.clients[0].status().ok());
     expect_success_on(&cluster.clients[0], init);
@@ -55,7 +57,7 @@ fn restore_names_the_limit_of_a_proxy() {
 #[cfg(target_os = "linux")]
 #[test]
 fn backups_on_a_share_without_directory_sync_are_pruned() {
-    let cluster = kv::start(1);
+    let cluster = crate::kv::start(1);
     cluster.write_until_accepted("a", "1");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/no_directory_sync.c");
     let backup = format!("LD_PRELOAD=$PWD/share.so $0 --node {} backup share --keep 1", cluster.clients[0].base());
