@@ -2,19 +2,20 @@
 //! byte.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{LazyLock, Mutex, MutexGuard};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
 use serde_json::{Value, json};
+
+use crate::tools;
 
 /// Maximum time to wait for an answer of the browser.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
+const PROGRAM: &str = "chromium";
 
 /// A test has a browser to itself, because tabs share their storage, and only one of them is visible. Each browser starts
 /// when it is first needed, and ends when its pipe to this process is closed.
@@ -31,15 +32,9 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Returns a free browser, or `None` if Chromium is not installed. The tests are then skipped, but in CI they fail.
+    /// Returns a free browser, or `None` if Chromium is not installed. [`tools::find`] then skips or fails the test.
     pub(crate) fn get() -> Option<MutexGuard<'static, Self>> {
-        if find().is_none() {
-            assert!(env::var_os("CI").is_none(), "CI needs Chromium: apt-get install chromium");
-            // Do not use `eprintln!`, because the test runner hides its output when a test passes.
-            let test = std::thread::current().name().unwrap_or("a test").to_owned();
-            let _ = writeln!(std::io::stderr(), "SKIPPED {test}: there is no Chromium on the PATH");
-            return None;
-        }
+        tools::find(PROGRAM)?;
         // Ignore a poisoned lock. The test that panicked has only left its page open, so the browser is still usable.
         let free = BROWSERS.iter().find_map(|browser| {
             browser.clear_poison();
@@ -49,7 +44,7 @@ impl Browser {
     }
 
     fn start() -> Self {
-        let program = find().expect("Chromium is installed");
+        let program = tools::find(PROGRAM).expect("Chromium is installed");
         let profile = tempfile::tempdir().expect("a folder for the profile");
         // Chromium reads requests from file descriptor 3 and writes its answers to 4.
         let mut command = Command::new("sh");
@@ -128,11 +123,6 @@ impl Browser {
         self.events = kept;
         taken
     }
-}
-
-fn find() -> Option<PathBuf> {
-    let folders: Vec<PathBuf> = env::split_paths(&env::var_os("PATH")?).collect();
-    NAMES.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name))).find(|path| path.is_file())
 }
 
 #[cfg(unix)]

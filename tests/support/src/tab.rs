@@ -244,6 +244,11 @@ impl Tab {
         self.draw();
     }
 
+    /// Enters a text where the focus is, as pasting it does.
+    pub fn paste(&mut self, text: &str) {
+        self.ask("Input.insertText", json!({ "text": text }));
+    }
+
     /// Returns the page's errors and console messages, and its requests to the network. There should be none.
     pub fn console_errors(&mut self) -> Vec<String> {
         let events = self.browser.take_events(&self.session);
