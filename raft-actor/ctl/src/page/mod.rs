@@ -4,23 +4,30 @@
 //! has ended. The proxy sends only `GET`, only for the routes that the page reads, and only to nodes that the cluster has named.
 
 mod nodes;
-mod wire;
+mod relay;
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
 
+use actix_web::dev::Server;
+use actix_web::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE, AUTHORIZATION, CACHE_CONTROL,
+    CONTENT_SECURITY_POLICY, ContentType, X_CONTENT_TYPE_OPTIONS,
+};
+use actix_web::http::{KeepAlive, StatusCode};
+use actix_web::middleware::DefaultHeaders;
+use actix_web::rt::System;
+use actix_web::web::{self, Bytes, Data};
+use actix_web::{App, HttpRequest, HttpResponse, HttpServer};
 use raft_actor::internal::ErrorCode;
-use raft_actor::internal::local_secret::{is_same_token, new_token};
+use raft_actor::internal::local_secret::{is_same_token, new_token, token_in};
 use raft_actor::internal::web::page_behind_proxy;
 use serde_json::json;
-use ureq::http::{Method, StatusCode};
+use tokio::sync::Semaphore;
 
 use self::nodes::KnownNodes;
-use self::wire::{PageRequest, Reply};
-use super::connection::Connection;
+use self::relay::{BROWSER_TIMEOUT, Relay};
 use super::errors::Failure;
 use super::node_client::NodeClient;
 use super::printer::Printer;
@@ -33,21 +40,19 @@ const EVENTS: &str = "/raft/events";
 const PORTS: usize = 16;
 /// Maximum number of requests at a time, each of which has a thread and two sockets.
 const REQUESTS_MAX: usize = 400;
-/// Maximum size of an answer, or of one event.
-const ANSWER_BYTES_MAX: u64 = 16 << 20;
-/// How long a node may take to answer, or to begin its events.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long to wait after the system has refused a connection, for example for lack of descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The error code of the proxy's own refusals.
+const NOT_PASSED_ON: &str = "not_passed_on";
 
 struct Proxy {
     token: String,
     /// The origin of the page, which alone may read the other ports.
     origin: String,
-    page: String,
+    page: Bytes,
     /// The content security policy that keeps the page's requests at the proxy.
     policy: String,
-    nodes: KnownNodes,
+    nodes: Arc<KnownNodes>,
+    /// Each request to a node holds a permit.
+    threads: Arc<Semaphore>,
 }
 
 /// Prints the link, and serves until the process is ended.
@@ -56,17 +61,21 @@ pub(super) fn serve(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let cluster = node.clone().for_group(None).status()?.cluster.clone();
     let listen = |_| {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        // The connections inherit this, so the kernel closes one whose browser has stopped reading.
+        #[cfg(target_os = "linux")]
+        socket2::SockRef::from(&listener).set_tcp_user_timeout(Some(BROWSER_TIMEOUT))?;
         Ok((listener.local_addr()?.port(), listener))
     };
     let listening: io::Result<(Vec<u16>, Vec<TcpListener>)> = (0..PORTS).map(listen).collect();
     let (ports, listeners) = listening.map_err(Failure::PageProxy)?;
     let origins = Vec::from_iter(ports.iter().map(|port| format!("http://127.0.0.1:{port}")));
-    let proxy = Arc::new(Proxy {
+    let proxy = Data::new(Proxy {
         token: new_token(),
         origin: origins[0].clone(),
-        page: page_behind_proxy(&ports),
+        page: page_behind_proxy(&ports).into(),
         policy: format!("connect-src {}; frame-ancestors 'none'", origins.join(" ")),
-        nodes: KnownNodes::new(node.url(), node.credentials().clone())?,
+        nodes: Arc::new(KnownNodes::new(node.url(), node.credentials().clone())?),
+        threads: Arc::new(Semaphore::new(REQUESTS_MAX)),
     });
 
     let group = node.group().map(|group| format!("?group={group}")).unwrap_or_default();
@@ -76,88 +85,67 @@ pub(super) fn serve(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         || format!("{link}\nThis link shows cluster {cluster:?} until you press Ctrl-C"),
         [json!({ "link": link })],
     )?;
-    thread::scope(|scope| {
-        for listener in &listeners {
-            scope.spawn(|| accept_requests(listener, &proxy));
-        }
-    });
-    Ok(())
+    System::new().block_on(async { server(listeners, proxy)?.await }).map_err(Failure::PageProxy)
 }
 
-fn accept_requests(listener: &TcpListener, proxy: &Arc<Proxy>) {
-    for browser in listener.incoming() {
-        match browser {
-            // Each request holds a reference. The page repeats a request that was dropped.
-            Ok(_) if Arc::strong_count(proxy) > REQUESTS_MAX => {}
-            Ok(browser) => {
-                let proxy = Arc::clone(proxy);
-                let _ = thread::Builder::new().spawn(move || proxy.answer(&browser));
-            }
-            Err(_) => thread::sleep(ACCEPT_PAUSE),
+/// Returns a server that answers one request on each connection. actix-web limits the size of a request's head.
+fn server(listeners: Vec<TcpListener>, proxy: Data<Proxy>) -> io::Result<Server> {
+    let app = move || {
+        let headers = DefaultHeaders::new()
+            .add((CACHE_CONTROL, "no-store"))
+            .add((X_CONTENT_TYPE_OPTIONS, "nosniff"))
+            .add((ACCESS_CONTROL_ALLOW_ORIGIN, proxy.origin.as_str()));
+        App::new().app_data(proxy.clone()).wrap(headers).default_service(web::to(answer))
+    };
+    let server = HttpServer::new(app)
+        .workers(1)
+        .max_connections(REQUESTS_MAX)
+        .worker_max_blocking_threads(REQUESTS_MAX)
+        .client_request_timeout(BROWSER_TIMEOUT)
+        .keep_alive(KeepAlive::Disabled)
+        .h1_allow_half_closed(false)
+        .tcp_nodelay(true)
+        .disable_signals();
+    Ok(listeners.into_iter().try_fold(server, HttpServer::listen)?.run())
+}
+
+async fn answer(request: HttpRequest, proxy: Data<Proxy>) -> HttpResponse {
+    let token = request.headers().get(AUTHORIZATION).map_or("", |header| token_in(header.as_bytes()));
+    match (request.method().as_str(), request.path()) {
+        ("GET", "/") => HttpResponse::Ok()
+            .content_type(ContentType::html())
+            .insert_header((CONTENT_SECURITY_POLICY, proxy.policy.as_str()))
+            .body(proxy.page.clone()),
+        // The browser asks whether the page may send its token to another port.
+        ("OPTIONS", _) => HttpResponse::Ok()
+            .insert_header((ACCESS_CONTROL_ALLOW_HEADERS, "authorization, raft-node"))
+            .insert_header((ACCESS_CONTROL_MAX_AGE, "600"))
+            .finish(),
+        _ if !is_same_token(token, &proxy.token) => {
+            let detail = "this proxy takes only the token in the link that raftctl page has printed";
+            refusal(StatusCode::UNAUTHORIZED, ErrorCode::TokenUnknown.name(), detail)
         }
+        ("GET", route) if ROUTES.contains(&route) => pass_on(&request, &proxy).await,
+        _ => refusal(StatusCode::FORBIDDEN, NOT_PASSED_ON, "this proxy passes on only what the page reads"),
     }
 }
 
-impl Proxy {
-    /// Answers the one request of a connection. An error means that one side has gone, which the other notices by the end.
-    fn answer(&self, browser: &TcpStream) -> io::Result<()> {
-        let request = PageRequest::read(browser)?;
-        let reply = Reply { browser, origin: &self.origin };
-        let route = request.target.split('?').next().unwrap_or_default();
-        match (request.method.as_str(), route) {
-            ("GET", "/") => {
-                let headers = [("Content-Type", "text/html; charset=utf-8"), ("Content-Security-Policy", &self.policy)];
-                reply.whole(StatusCode::OK, &headers, self.page.as_bytes())
-            }
-            // The browser asks whether the page may send its token to another port.
-            ("OPTIONS", _) => {
-                let headers =
-                    [("Access-Control-Allow-Headers", "authorization, raft-node"), ("Access-Control-Max-Age", "600")];
-                reply.whole(StatusCode::OK, &headers, b"")
-            }
-            _ if !is_same_token(&request.token, &self.token) => {
-                let detail = "this proxy takes only the token in the link that raftctl page has printed";
-                reply.refusal(StatusCode::UNAUTHORIZED, ErrorCode::TokenUnknown.name(), detail)
-            }
-            ("GET", route) if ROUTES.contains(&route) => match self.nodes.connection(request.node.as_deref()) {
-                Ok(node) => self.pass_on(&node, &request.target, route == EVENTS, &reply),
-                Err(detail) => reply.refusal(StatusCode::FORBIDDEN, "not_passed_on", &detail),
-            },
-            _ => reply.refusal(StatusCode::FORBIDDEN, "not_passed_on", "this proxy passes on only what the page reads"),
-        }
-    }
-
-    fn pass_on(&self, node: &Connection, target: &str, is_stream: bool, reply: &Reply<'_>) -> io::Result<()> {
-        let sent = node.send(&Method::GET, target, |agent, request| {
-            let config = agent.configure_request(request.body(())?).max_redirects(0);
-            let config = config.timeout_recv_response(Some(ANSWER_TIMEOUT));
-            agent.run(config.timeout_global((!is_stream).then_some(ANSWER_TIMEOUT)).build())
-        });
-        let response = match sent {
-            Ok(response) => response,
-            Err(failure) => return reply.refusal(StatusCode::BAD_GATEWAY, "not_passed_on", &failure.to_string()),
-        };
-        // With 401, the page would ask for another token, although the node has refused the credential of raftctl.
-        let status =
-            if response.status() == StatusCode::UNAUTHORIZED { StatusCode::FORBIDDEN } else { response.status() };
-        let mut body = BufReader::new(response.into_body().into_reader());
+async fn pass_on(request: &HttpRequest, proxy: &Proxy) -> HttpResponse {
+    // A thread may outlast its connection, so the limit on connections does not bound the threads.
+    let Ok(permit) = Arc::clone(&proxy.threads).try_acquire_owned() else {
+        return refusal(StatusCode::SERVICE_UNAVAILABLE, NOT_PASSED_ON, "this proxy has too many requests; try later");
+    };
+    let node = request.headers().get("raft-node").map(|url| String::from_utf8_lossy(url.as_bytes()).into_owned());
+    let target = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
+    let relay = Relay { nodes: Arc::clone(&proxy.nodes), node, target, is_stream: request.path() == EVENTS };
+    match relay.start(permit).await {
         // Whatever a node sends, no browser may take it for a page of this origin.
-        let headers = [("Content-Type", "text/plain; charset=utf-8")];
-        let mut piece = Vec::new();
-        if !is_stream {
-            body.take(ANSWER_BYTES_MAX).read_to_end(&mut piece)?;
-            self.nodes.learn(&piece);
-            return reply.whole(status, &headers, &piece);
-        }
-        let mut browser = reply.head(status, &headers)?;
-        // A quiet node still sends a comment every ten seconds, so a stream that the page has ended does not stay.
-        while body.by_ref().take(ANSWER_BYTES_MAX).read_until(b'\n', &mut piece)? > 0 {
-            if let Some(event) = piece.strip_prefix(b"data: ") {
-                self.nodes.learn(event);
-            }
-            browser.write_all(&piece)?;
-            piece.clear();
-        }
-        Ok(())
+        Ok((status, body)) => HttpResponse::build(status).content_type(ContentType::plaintext()).streaming(body),
+        Err((status, detail)) => refusal(status, NOT_PASSED_ON, &detail),
     }
+}
+
+/// Returns an error in the form of a node's errors.
+fn refusal(status: StatusCode, error: &str, detail: &str) -> HttpResponse {
+    HttpResponse::build(status).json(json!({ "error": error, "detail": detail }))
 }
