@@ -16,7 +16,8 @@ fn every_sentence_matches_the_events() {
     let Some(mut tab) = open_with_runs() else { return };
     tab.run(include_str!("sentences.js"));
     tab.run("window.used = new Set();");
-    for seed in 0..scaled(40) {
+    // A single run has too few kinds of sentences.
+    for seed in 0..scaled(40).max(2) {
         let untrue: Vec<String> = tab.get(&format!(
             "(async () => {{ const end_us = 4e6; raft.player.load({{version: 1, seed: 1, servers: 1}}); \
              const run = randomRun({seed}, end_us); \
