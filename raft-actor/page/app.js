@@ -97,7 +97,10 @@ createTools(
   { view: () => player.view, act: player.act, run: player.run, start, cutting },
 );
 createScenes(at.scenes, lab, { play: player.scene, start: () => start(player.view.servers.length) });
-const live = createLive({ bar: at.source, button: at["live-button"] }, { lab, player, news });
+const live = createLive(
+  { bar: at.source, button: at["live-button"], form: at["sign-in"], sign_button: at["sign-button"] },
+  { lab, player, news },
+);
 createShare(at.share, player, { open: live.open, task: () => tour.task() });
 at["start-tour"].addEventListener("click", () => at["tour-button"].click());
 at.welcome.querySelector(".close").addEventListener("click", () => (at.welcome.hidden = true));
@@ -189,7 +192,7 @@ at.tabs.addEventListener("click", () => (player.changed = true));
 function drawPanels(view) {
   logs.update(view, tour.columns());
   progress.update(view);
-  health.update(view, cluster);
+  health.update(view, cluster, present);
   memberTable.update(view, cluster);
   requests.update(view);
   details.draw(view);
@@ -205,6 +208,8 @@ let panels_ms = 0;
 let are_panels_old = true;
 // What was drawn last of a cluster of entities.
 let cluster = null;
+// The present of a running cluster, while the picture shows its past.
+let present = null;
 
 function frame(now_ms) {
   requestAnimationFrame(frame);
@@ -215,10 +220,11 @@ function frame(now_ms) {
 
 /** Brings everything that is seen up to date; the panels only if they were drawn at least `spacing_ms` ago. */
 function show(spacing_ms = 0) {
-  if (cluster !== live.cluster()) {
+  if (cluster !== live.cluster() || present !== live.unseenPresent()) {
     cluster = live.cluster();
+    present = live.unseenPresent();
     overview.update(cluster);
-    health.update(candidates.shown(player.view), cluster);
+    health.update(candidates.shown(player.view), cluster, present);
     if (!cluster?.is_shown) memberTable.update(candidates.shown(player.view), cluster);
   }
   // The overview hides the ring and the panels.
@@ -257,7 +263,11 @@ async function followAddress() {
   player.pause();
   return true;
 }
-addEventListener("hashchange", followAddress);
+addEventListener("hashchange", () => {
+  if (location.hash) return followAddress();
+  // Back has led to the address at which the tour was opened.
+  if (tour.isOpen() && !live.begin()) tour.leave();
+});
 
 // Without an address or a cluster, the page shows the first election.
 player.load(newRun(SEED, SERVERS));

@@ -3,7 +3,7 @@
 
 import { keyed, set, setText, svg } from "./dom.js";
 import { along, labelPlace } from "./geometry.js";
-import { commandText, serverName, shortened, writeText } from "./names.js";
+import { commandText, outcomeOf, serverName, shortened, writeText } from "./names.js";
 import { distanceTo } from "./walls.js";
 
 /** Half the size of a figure with its words. */
@@ -85,8 +85,11 @@ function requestOf(id, waiting, last, takes_us) {
   }
   Object.assign(request, { since_us: last.at_us, until_us: last.at_us + takes_us });
   // A server that does not run, or does not answer, sends nothing back.
-  if (/does not run|no answer/.test(last.error))
-    return { ...request, state: "failed", until_us: 0, outcome: "✗ no answer" };
+  const is_unanswered = /does not run|no answer/.test(last.error);
+  if (is_unanswered) request.until_us = 0;
+  if (outcomeOf(last) === "unknown")
+    return { ...request, state: "unknown", travels: "unknown", outcome: "? outcome unknown" };
+  if (is_unanswered) return { ...request, state: "failed", outcome: "✗ no answer" };
   if (last.error) return { ...request, state: "failed", travels: "failed", outcome: `✗ ${asks} failed` };
   if (command.set) return { ...request, state: "answered", travels: "done", outcome: `✓ ${asks}` };
   const value = shortened(`${command.get} is ${last.answer.value ?? "not set"}`, 14);

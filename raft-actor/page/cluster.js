@@ -96,6 +96,11 @@ export function watchCluster(bases, fetch, { hasGroups, isHeard, onView }) {
       const id = ids.get(node) ?? node;
       return shard && typeof id === "number" ? holdersOf(shard).includes(id) : Boolean(last);
     },
+    /** Asks again at once, unless a request is on its way. */
+    retry() {
+      failure = null;
+      if (ended_ms < Infinity) ended_ms = -Infinity;
+    },
     close,
   };
 }

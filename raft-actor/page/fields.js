@@ -34,7 +34,7 @@ export function roundNumbers(min, max) {
   return numbers.filter((number) => number >= min && number <= max && Number.isInteger(number));
 }
 
-/** A slider over `stops`, with its value in words. `change(value)` follows when it is let go. */
+/** A slider over `stops`, with its value in words. When it is let go, it goes back unless `change(value)` returns success. */
 export function slider({ label, stops, value, show, change }) {
   const all = [...new Set([...stops, value])].sort((a, b) => a - b);
   const output = html("output");
@@ -45,7 +45,11 @@ export function slider({ label, stops, value, show, change }) {
   };
   say();
   input.addEventListener("input", say);
-  input.addEventListener("change", () => change(all[input.value]));
+  input.addEventListener("change", () => {
+    if (change(all[input.value])) value = all[input.value];
+    input.value = all.indexOf(value);
+    say();
+  });
   return html("label", { class: "slider" }, html("span", {}, label), input, output);
 }
 

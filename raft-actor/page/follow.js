@@ -18,7 +18,7 @@ const SAMPLE_US = 250_000;
 const REMEMBERED_MAX = 100;
 
 /** Events that are about a node, but do not come from it. */
-const ABOUT = new Set(["disconnected", "silent", "restarted", "checked", "fault", "fault_ended", "verdict"]);
+const ABOUT = new Set(["disconnected", "denied", "silent", "restarted", "checked", "fault", "fault_ended", "verdict"]);
 
 /** The fields of a status that change without an event. Each check of a node tells them again. */
 export const HOST_FIELDS = [
@@ -147,6 +147,8 @@ export function serverOf(cluster, id) {
     // Why it is known not to run, `stopped` or `disconnected`, and since when.
     down: null,
     down_us: 0,
+    // Whether it answers, but denies this page access.
+    is_denied: false,
     // When it was heard last, when the first message was sent to it after that, and whether it is silent.
     heard_us: 0,
     asked_us: Infinity,
@@ -188,6 +190,7 @@ function begin(server, status, cluster) {
   Object.assign(server, {
     told: true,
     down: null,
+    is_denied: false,
     role_term: status.term,
     pre_vote: role === "candidate" && status.voted_for !== status.node_id,
     votes: role === "candidate" ? [status.node_id] : null,
@@ -342,7 +345,10 @@ const FOLLOWERS = {
   disconnected(server, { at_us, ended }) {
     const down = ended ? "stopped" : (server.down ?? "disconnected");
     // Unless its process is known to have ended, the others may still hear the node.
-    Object.assign(stop(server), { down, down_us: at_us, told: Boolean(ended) });
+    Object.assign(stop(server), { down, down_us: at_us, told: Boolean(ended), is_denied: false });
+  },
+  denied(server) {
+    Object.assign(server, { is_denied: true, down: null });
   },
   silent(server, { at_us, quiet_us }) {
     Object.assign(server, { silent: true, heard_us: at_us - quiet_us });

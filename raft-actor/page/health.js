@@ -5,7 +5,7 @@ import { isRepeated } from "./cluster-health.js";
 import { set, setText } from "./dom.js";
 import { termAt } from "./follow.js";
 import { membersOf, newestLeader } from "./members.js";
-import { count, moment, serverName, timeOfDay } from "./names.js";
+import { count, serverName } from "./names.js";
 import { alertProblem, isAnswering, problemsOf, stallOf } from "./problems.js";
 
 /** A follower is this many entries behind in the usual course of things, or what is written in a second if that is more. */
@@ -21,16 +21,19 @@ const warning = (text) => ({ state: "warning", text });
 /** Whether the line says nothing of one group: in the overview, and while no member of the chosen shard can be read. */
 const isOfClusterAlone = (view, cluster) => cluster?.is_shown || (!view.servers.length && cluster?.parts.length > 0);
 
-/** Draws into `element`, for views of a recording or a running cluster. `cluster` is that of `live.cluster()`. */
+/**
+ * Draws into `element`, for views of a recording or a running cluster. `cluster` is that of `live.cluster()`, and `present` that
+ * of `live.unseenPresent()`: the line of a running cluster tells the present, also while the picture shows the past.
+ */
 export function createHealth(element) {
-  function update(view, cluster) {
-    element.hidden = !isOfClusterAlone(view, cluster) && (!view.offers || !view.servers.length);
+  function update(drawn, cluster, present) {
+    const view = present ?? drawn;
+    element.hidden = !isOfClusterAlone(view, cluster) && (!drawn.offers || !view.servers.length);
     if (element.hidden) return;
     const { state, parts } = healthOf(view, cluster);
-    const when = view.epoch_ms ? timeOfDay(view.epoch_ms, view.now_us) : moment(view.now_us);
     set(element, "data-health", state);
     set(element, "data-alerts", parts.flatMap((part) => part.alert ?? []).join(", "));
-    setText(element, `${view.is_past && !cluster?.is_shown ? `At ${when}: ` : ""}${parts.map((part) => part.text).join(" · ")}`);
+    setText(element, `${present ? "Now: " : ""}${parts.map((part) => part.text).join(" · ")}`);
   }
 
   return { update };
@@ -92,7 +95,8 @@ function summaryOf(view, leader) {
     isMajority(servers) ? "majority" : isMajority([...servers, ...unseen]) ? "majority not known" : "no majority";
   if (!answering.length) {
     const is_outside = unseen.length === members.length && view.servers.some(isAnswering);
-    return [is_outside ? warning("No member in sight") : { state: "bad", text: "No node answers" }];
+    if (is_outside || members.some((server) => server.is_denied)) return [warning("No member in sight")];
+    return [{ state: "bad", text: "No node answers" }];
   }
   // Only the way from this page to the leader may be broken.
   const heard = members.find((one) => one.role === "leader" && one.silent && view.now_us - one.reached_us < HEARD_US);

@@ -56,7 +56,8 @@ export function listenToKeys(commands, characters, turn) {
     const { target, key } = event;
     is_moving = key === "Tab" || key.startsWith("Arrow");
     has_taken_space = false;
-    if (event.ctrlKey || event.metaKey || event.altKey || "overview" in document.body.dataset) return;
+    const is_ring_hidden = document.body.matches("[data-overview], [data-sign-in]");
+    if (event.ctrlKey || event.metaKey || event.altKey || is_ring_hidden) return;
     if (target.closest("input:not([type=range], [type=checkbox]), select, textarea, dialog, #menu")) return;
     const is_in_use = target === reached || target.closest("[popover]");
     const has_arrows = target.matches("input") || (is_in_use && target.closest("#ring, #tabs, #logs, [popover]"));

@@ -5,11 +5,12 @@ import { clusterPartsOf, clusterProblemsOf } from "./cluster-health.js";
 import { html, set, setText } from "./dom.js";
 import { headlineOf } from "./health.js";
 import { fromFile } from "./link.js";
-import { count, list, serverName, verb } from "./names.js";
+import { count, duration, list, moment, serverName, timeOfDay, verb } from "./names.js";
 import { SLOWDOWN, newRun } from "./player.js";
 import { isAnswering, nodeProblemsOf } from "./problems.js";
 import { readRecording } from "./recording.js";
 import { factsOf } from "./shard-facts.js";
+import { createSignIn } from "./sign-in.js";
 import { baseOf, chosenGroup, connect } from "./streams.js";
 import { createTape } from "./tape.js";
 import { createToken, takeLinkedToken } from "./token.js";
@@ -17,7 +18,7 @@ import { createToken, takeLinkedToken } from "./token.js";
 const LOOK_MS = 500;
 /** How often nodes are asked what people have done to them. */
 const CONDITIONS_MS = 1000;
-/** Further behind the present, the page offers to come back to it. */
+/** A picture that is held for longer, as by an open menu, counts as the past. */
 const BEHIND_US = 2_000_000;
 
 /** While a file is read, the page draws after this time. */
@@ -28,9 +29,9 @@ const ACTS = new Set(["stop", "resume", "restart", "pause", "unpause", "isolate"
 
 /**
  * Says in `bar` what is seen, and lets `player` play it. The answers of `lab.call` are replaced meanwhile. `button` changes
- * between the lab and the cluster. `news` says why something was not done.
+ * between the lab and the cluster. `form` and `sign_button` sign in and out. `news` says why something was not done.
  */
-export function createLive({ bar, button }, { lab, player, news }) {
+export function createLive({ bar, button, form, sign_button }, { lab, player, news }) {
   const { refuse } = news;
   const ofLab = lab.call;
   const { title } = document;
@@ -39,6 +40,10 @@ export function createLive({ bar, button }, { lab, player, news }) {
   const choices = html("div");
   bar.append(text, choices, now);
   button.addEventListener("click", () => (shown ? toLab() : watch(home)));
+  const sign_in = createSignIn(
+    { form, button: sign_button },
+    { signIn: (entered, base) => shown.signIn(entered, base), signOut: () => shown.signOut() },
+  );
   let home = homeNodes();
   takeLinkedToken(home?.bases);
   // A link that is pasted into the tab of its page does not load the page again.
@@ -49,6 +54,8 @@ export function createLive({ bar, button }, { lab, player, news }) {
   let reading = null;
   // What `clusterOf` has returned last.
   let cluster = null;
+  // The state of a running cluster at the last look.
+  let present = null;
 
   function show(next) {
     shown?.close();
@@ -87,7 +94,7 @@ export function createLive({ bar, button }, { lab, player, news }) {
   function watch(nodes) {
     const begun_ms = performance.now();
     const tape = createTape({ clock: () => Math.round((performance.now() - begun_ms) * 1000), act, leave });
-    const token = createToken(bar, nodes.bases);
+    const token = createToken(nodes.bases);
     const shards = watchCluster(nodes.bases, token.fetch, {
       hasGroups: () => links.group() !== null,
       isHeard: () => links.heard().length > 0,
@@ -109,9 +116,22 @@ export function createLive({ bar, button }, { lab, player, news }) {
       shards.close();
       links.close();
       chaos.close();
-      token.close();
     }
-    show({ name: "live", slowdown: 1, tape, links, shards, close, says: () => sayLive(tape, links, cluster) });
+    async function signIn(entered, base) {
+      const mistake = await token.signIn(entered, base);
+      if (mistake) return mistake;
+      shards.retry();
+      links.retry();
+      look();
+      return null;
+    }
+    // The page begins anew, so that the next user cannot play the events that the token has let it read.
+    function signOut() {
+      token.signOut();
+      watch(nodes);
+    }
+    const says = () => (isBehind() ? sayBehind(tape, player) : sayLive(tape, links, cluster));
+    show({ name: "live", slowdown: 1, tape, links, shards, token, close, says, signIn, signOut });
   }
 
   /** Plays a recording. `which` may name its `group` and its `part`. Resolves to whether it is one. */
@@ -152,21 +172,34 @@ export function createLive({ bar, button }, { lab, player, news }) {
     player.setSlowdown(1);
     shown.tape.following = true;
     player.play();
+    player.seek(shown.tape.edge());
+    look();
+  }
+
+  /** Whether the picture shows the past of a running cluster, because it is paused, slowed down, held or rewound. */
+  function isBehind() {
+    if (shown?.name !== "live" || cluster?.is_shown) return false;
+    const keeps_pace = player.playing && player.slowdown === 1 && shown.tape.following;
+    return !keeps_pace || shown.tape.edge() - player.now_us > BEHIND_US;
   }
 
   /** Says what is seen. */
   function look() {
     bar.hidden = !shown;
     if (shown?.name === "live" && !player.playing) shown.tape.following = false;
-    const present = shown?.name === "live" && shown.tape.present();
+    present = shown?.name === "live" ? shown.tape.present() : null;
     cluster = present ? clusterOf(shown.shards.state(), present) : null;
-    const headline = present ? [headlineOf(present, cluster), present.name].filter(Boolean).join(" · ") : title;
+    const access = present && accessOf(shown);
+    sign_in.update(access);
+    const state = present && (access.is_locked_out ? "▲ Not signed in" : headlineOf(present, cluster));
+    const headline = present ? [state, present.name].filter(Boolean).join(" · ") : title;
     if (document.title !== headline) document.title = headline;
     // A reader who studies the past would lose it.
     if (present && shown.tape.following) reloadForNewMembers(shown.links);
     setText(text, shown ? shown.says().filter(Boolean).join(" · ") : "");
     set(text, "title", text.textContent);
-    now.hidden = shown?.name !== "live" || shown.tape.edge() - player.now_us < BEHIND_US;
+    set(bar, "data-behind", isBehind());
+    now.hidden = !isBehind();
     button.hidden = !shown && !home;
     setText(button.querySelector("span"), shown ? "Lab" : "Live");
     button.title = shown ? "Go to the simulated servers" : "Watch the cluster that serves this page";
@@ -200,6 +233,8 @@ export function createLive({ bar, button }, { lab, player, news }) {
     open,
     /** What is known of a running cluster of entities, or null. It is a new object whenever it may have changed. */
     cluster: () => cluster,
+    /** The present of a running cluster while the picture shows its past, or null. Like `cluster()`, it is often a new object. */
+    unseenPresent: () => (isBehind() ? present : null),
     /** Lets the lab answer again, for a caller that then loads a run. */
     toLab: () => shown && toTheLab(),
   };
@@ -222,6 +257,17 @@ function clusterOf(state, present) {
   const is_shown = chosenGroup === null;
   const parts = is_shown ? clusterPartsOf(state, nodeProblemsOf(present)) : clusterProblemsOf(state);
   return { ...state, is_shown, parts };
+}
+
+/** What sign-in.js draws. A node that has never admitted this page may have other tokens, so it alone locks nobody out. */
+function accessOf({ links, token }) {
+  const deciding = links.denying().find((node) => node.is_given || node.has_admitted);
+  const node = deciding ?? links.denying()[0];
+  return {
+    denial: node && { base: node.base, detail: node.denial },
+    is_locked_out: Boolean(deciding) && !links.heard().length,
+    has_token: token.isKept(),
+  };
 }
 
 const chosenShard = (view) => view.shards.find(({ group }) => String(group) === chosenGroup);
@@ -313,6 +359,13 @@ function sayGroup(group, cluster) {
   return group !== null && `group ${group} is drawn (choose with ?group=N); the health line covers all`;
 }
 
+/** Says which moment of a running cluster the picture shows, and how the cluster was then. */
+function sayBehind(tape, { view, now_us, playing }) {
+  const when = view.epoch_ms ? timeOfDay(view.epoch_ms, now_us) : moment(now_us);
+  const age = duration(Math.max(1e6, tape.edge() - now_us), 0);
+  return [`${playing ? "Not live" : "Paused"}: cluster ${tape.present().name} at ${when}, ${age} ago`, headlineOf(view)];
+}
+
 function sayLive(tape, links, cluster) {
   const heard = links.heard();
   const { name, servers } = tape.present();
@@ -324,6 +377,7 @@ function sayLive(tape, links, cluster) {
   }
   const members = servers.filter((server) => server.standing === "member");
   const among = (ids) => members.map((server) => server.node_id).filter((id) => ids.includes(id));
+  if (servers.length && servers.every(({ standing }) => standing === "waiting")) return [`Live: cluster ${name}`];
   // The members do not let the page of a node that waits, or that was removed, read them.
   if (servers.length && !among(heard).length && servers.some(({ standing }) => standing !== "member"))
     return [
@@ -335,12 +389,15 @@ function sayLive(tape, links, cluster) {
   // A node that the members refuse does not know their pages. The health line says what is wrong with it.
   const refused = members.flatMap((server) => server.conflicts ?? []).map(({ node_id }) => node_id);
   const refusing = among(links.refusing()).filter((id) => !refused.includes(id));
+  const denying = links.denying().filter(({ id }) => among([id]).length);
+  const denied = denying.map(({ id }) => id);
   const blocked = among(links.blocked().map(({ id }) => id));
   return [
     `Live: cluster ${name}`,
     sayGroup(links.group(), cluster),
     unread.length > 0 && `${list(unread)} cannot be read from here`,
     refusing.length > 0 && `start ${list(refusing)} with ${needs}`,
+    denied.length > 0 && `${list(denied)} ${verb(denied, "denies", "deny")} access: ${denying[0].denial}`,
     blocked.length > 0 && `reload the page to read ${list(blocked)}`,
     !cluster?.is_shown && sampled(tape),
   ];

@@ -60,6 +60,9 @@ export const MESSAGES = {
 /** The same for a message of a newer build, of which only the name is known. */
 export const messageType = (kind) => MESSAGES[kind] ?? { name: kind, letter: "?", family: "other", reply: false };
 
+/** A text as a sentence: with a capital, unless it begins with the name of a program, and with a full stop. */
+export const sentence = (text) => text.replace(/^(?!raftctl)./, (first) => first.toUpperCase()).replace(/\.?$/, ".");
+
 /** A text that is cut to `length` characters. */
 export const shortened = (text, length) =>
   [...text].length > length ? `${[...text].slice(0, length - 1).join("")}…` : text;
@@ -74,6 +77,15 @@ export function writeText(text, length) {
 export function commandText(command) {
   if (command?.set) return `${command.set[0]} = ${command.set[1]}`;
   return command?.get === undefined ? String(command) : `read ${command.get}`;
+}
+
+/**
+ * How the last command of a client has ended: `answered`, `failed`, or `unknown` for a write that may still be committed. That
+ * includes one whose entry was overwritten, because another server may have the entry and become the leader (Figure 8).
+ */
+export function outcomeOf({ command, error }) {
+  if (!error) return "answered";
+  return command.set && /no answer|overwritten/.test(error) ? "unknown" : "failed";
 }
 
 /** What a client was told. */

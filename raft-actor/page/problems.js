@@ -35,6 +35,7 @@ export function problemsOf(view, leader) {
     ...founding(running),
     ...fullDisks(view, running),
     ...absent(members, view.now_us),
+    ...withoutCluster(view),
     ...waiting(view),
     ...builds(running, leader),
     ...alerts,
@@ -97,6 +98,7 @@ function absent(members, now_us) {
 
 /** Why a member does not take part, or null. */
 export function absenceOf(server, now_us) {
+  if (server.role === "stopped" && server.is_denied) return "closed to this page";
   if (server.role === "stopped")
     return { stopped: "stopped", disconnected: "not connected" }[server.down] ?? "not seen";
   if (server.paused) return "hangs";
@@ -107,19 +109,37 @@ export function absenceOf(server, now_us) {
 /** A spare node that waits does the cluster no harm. One that replaces a member does, because that member has no vote. */
 function waiting(view) {
   const members = view.servers.filter((server) => server.standing === "member" && isAnswering(server));
-  const url = members.map(({ node_id, http }) => http?.[node_id]).find(Boolean) ?? "URL";
-  return view.servers
-    .filter((server) => server.standing === "waiting")
-    .map(({ node_id: id, waits }) => {
-      const again = waits?.has_other_disk ? " again, with a new disk" : "";
-      const unreached = waits?.address && !waits.is_reached && !again ? "The members cannot connect to it. " : "";
-      return {
-        state: again ? "warning" : "good",
-        text: `${serverName(id)} waits to be added${again}`,
-        advice: `${unreached}Add it through a member: raftctl --node ${url} add ${id}=${waits?.address || "HOST:PORT"}`,
-      };
-    });
+  const nodes = view.servers.filter((server) => server.standing === "waiting");
+  if (!knowsMember(view)) return [];
+  return nodes.map(({ node_id: id, waits }) => {
+    const again = waits?.has_other_disk ? " again, with a new disk" : "";
+    const unreached = waits?.address && !waits.is_reached && !again ? "The members cannot connect to it. " : "";
+    const peer = quoted(`${id}=${waits?.address || "HOST:PORT"}`);
+    return {
+      state: again ? "warning" : "good",
+      text: `${serverName(id)} waits to be added${again}`,
+      advice: `${unreached}Add it through a member: raftctl --node ${urlOfOne(members)} add ${peer}`,
+    };
+  });
 }
+
+/** Empty nodes cannot tell a new cluster from one that they have not met yet, so the advice covers both. */
+function withoutCluster(view) {
+  const nodes = view.servers.filter((server) => server.standing === "waiting");
+  if (!nodes.length || knowsMember(view)) return [];
+  const ids = nodes.map(({ node_id }) => node_id);
+  const text = `${list(ids)} ${verb(ids, "belongs", "belong")} to no cluster yet`;
+  const advice = `If the cluster is new, found it: raftctl --node ${urlOfOne(nodes)} init. If it exists, open the page of a member.`;
+  return [{ state: "warning", text, advice }];
+}
+
+const knowsMember = (view) => view.servers.some((server) => server.standing === "member");
+
+/** The HTTP address of one of these servers, for a command. */
+const urlOfOne = (servers) => quoted(servers.map(({ node_id, http }) => http?.[node_id]).find(Boolean) ?? "URL");
+
+/** A word for a shell, which would take the brackets of an IPv6 address for a pattern. */
+const quoted = (word) => (/^[\w=:./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** The build in charge, and a switch that is held. A switch that waits for anything else is an alert. */
 function builds(running, leader) {

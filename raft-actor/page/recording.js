@@ -82,6 +82,7 @@ const FIELDS = new Map(
     verdict: { failed: optional(isText), at_us: isCount },
     silent: { node: isCount, quiet_us: isCount, at_us: isCount },
     checked: { ...OF_HOST, node: isCount, alerts: listOf(isAlert), ready: optional(isReadiness), at_us: isCount },
+    denied: { node: isCount, at_us: isCount },
     answers: { node: isCount, at_us: isCount },
     restarted: { node: isCount, at_us: isCount },
   }).map(([name, fields]) => [name, Object.entries(fields)]),

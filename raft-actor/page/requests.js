@@ -1,7 +1,10 @@
 // Below the ring: the button that sends a request, and for each client what it wants and what it was told.
 
 import { html, keyed, set, setText } from "./dom.js";
-import { answerText, commandText, serverName } from "./names.js";
+import { answerText, commandText, outcomeOf, serverName, shortened } from "./names.js";
+
+/** A longer command would push its outcome out of sight. */
+const COMMAND_CHARACTERS_MAX = 27;
 
 /** Draws into `element`. `on.request()` sends the next request. */
 export function createRequests(element, on) {
@@ -21,17 +24,19 @@ export function createRequests(element, on) {
       make,
       (item, { waiting, last }) => {
         set(item, "title", !waiting && last.error);
-        set(item, "class", waiting ? "waiting" : last.error ? "failed" : "answered");
-        setText(item.command, commandText((waiting ?? last).command));
-        setText(
-          item.answer,
-          waiting ? `waits for ${serverName(waiting.server)}` : last.error ? "failed" : `→ ${answerText(last.answer)}`,
-        );
+        set(item, "class", waiting ? "waiting" : outcomeOf(last));
+        setText(item.command, shortened(commandText((waiting ?? last).command), COMMAND_CHARACTERS_MAX));
+        setText(item.answer, waiting ? `waits for ${serverName(waiting.server)}` : outcomeText(last));
       },
     );
   }
 
   return { update };
+}
+
+function outcomeText(last) {
+  if (!last.error) return `→ ${answerText(last.answer)}`;
+  return outcomeOf(last) === "unknown" ? "outcome unknown" : "failed";
 }
 
 function make() {

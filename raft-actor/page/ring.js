@@ -153,6 +153,7 @@ function stateOf(server, { voters, voters_outgoing, learners, changing_to }, set
     };
   if (server.standing === "removed")
     return { classes: stopped ? "stopped" : "outsider", word: "removed", note: stopped ? "" : "still runs" };
+  if (stopped && server.is_denied) return { classes: "outsider", word: "no access", note: "" };
   if (stopped && server.down !== undefined && server.down !== "stopped")
     return { classes: "stopped silent", word: server.down ? "no connection" : "not seen", note: "" };
   if (server.silent && !stopped) {

@@ -162,6 +162,7 @@ export const TELLERS = {
     const leads = role === "leader" ? ` It leads term ${term}.` : "";
     if (before.down === "stopped")
       return said(MAIN, "§5.5", `${S(node)} has started from what is on its disk.${leads}`);
+    if (before.is_denied) return said(MAIN, null, `${S(node)} admits this page.${leads}`);
     if (before.down) return said(MAIN, "§5.5", `${S(node)} answers again.${leads}`);
     if (!before.told) return leads ? said(NORMAL, null, `${S(node)} already leads term ${term}.`) : null;
     if (leads && (before.role !== "leader" || before.term !== term))
@@ -176,6 +177,7 @@ export const TELLERS = {
   },
   restarted: ({ node }) => said(MAIN, "§5.5", `${S(node)} has started from what is on its disk.`),
   silent: ({ node, quiet_us }) => said(MAIN, "§5.5", `No word from ${S(node)} for ${duration(quiet_us, 0)}.`),
+  denied: ({ node }, { is_denied }) => (is_denied ? null : said(MAIN, null, `${S(node)} denies this page access.`)),
   answers: ({ node }, { silent }) => (silent ? said(MAIN, "§5.5", `${S(node)} is heard again.`) : null),
   fault: (fault) => (faultText(fault) ? said(MAIN, null, `Fault: ${faultText(fault)}.`) : null),
   fault_ended({ number }, _, { faults }) {

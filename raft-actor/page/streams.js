@@ -2,6 +2,7 @@
 
 import { createCheck } from "./checks.js";
 import { parseEvent, SILENT_US } from "./follow.js";
+import { denialIn } from "./token.js";
 
 /** A node sends about this many events a second at most. It leaves out what is more, and says how things stand then. */
 const EVENTS_PER_SECOND = 200;
@@ -60,10 +61,12 @@ export function connect(bases, tape, fetch, mayHoldGroup) {
       // A hidden page only takes the status, for the title of its tab. A browser has six connections to a node for all tabs.
       const glance = document.hidden && setTimeout(() => giveUp(node), SILENT_US / 1000);
       if (!glance) node.alive_ms = node.data_ms;
+      let denial = null;
       try {
         const address = `${node.base}events?per_second=${EVENTS_PER_SECOND}${group === null ? "" : `&group=${group}`}`;
         const answer = await fetch(address, { signal: node.stream.signal, cache: "no-store" });
         node.refuses = false;
+        denial = await denialIn(answer);
         if (answer.ok) {
           for await (const event of lasting(eventsOf(answer.body, () => hear(node)))) {
             if (closed) return;
@@ -86,13 +89,24 @@ export function connect(bases, tape, fetch, mayHoldGroup) {
       // A stream that this page has ended says nothing of its node.
       if (!node.stream.signal.aborted) {
         node.stream.abort();
-        if (node.heard) tape.take({ event: "disconnected", node: node.id });
-        Object.assign(node, { heard: false, silent: false, check_ms: 0 });
-        await sleep(node.removed_from ? SELDOM_MS : wait_ms);
+        const was_heard = node.heard;
+        if (was_heard || (node.denial && !denial)) tape.take({ event: "disconnected", node: node.id });
+        if (denial && !node.denial) tape.take({ event: "denied", node: node.id });
+        Object.assign(node, { heard: false, silent: false, check_ms: 0, denial });
+        // A node also ends its stream when the token is revoked. Only the next request tells that from a failure.
+        if (!was_heard) await rest(node, node.removed_from ? SELDOM_MS : wait_ms);
         wait_ms = Math.min(2 * wait_ms, RETRY_MS.max);
       }
       if (glance) await whileHidden(SELDOM_MS);
     }
+  }
+
+  /** Waits for this long, or until `node.wake()`. */
+  function rest(node, ms) {
+    return new Promise((done) => {
+      node.wake = done;
+      setTimeout(done, ms);
+    });
   }
 
   /** Ends a request of a hidden page that a node does not answer. */
@@ -147,6 +161,8 @@ export function connect(bases, tape, fetch, mayHoldGroup) {
     node.probe = { asked_ms: performance.now() };
     try {
       const answer = await fetch(`${node.base}events?per_second=2`, { signal: request.signal, cache: "no-store" });
+      // An application's own login does not end the streams that it has admitted.
+      if (await denialIn(answer)) node.stream.abort();
       if (answer.ok && (await answer.body.getReader().read()).value && !closed) {
         if (node.silent) tape.take({ event: "answers", node: node.id });
         Object.assign(node, { silent: false, alive_ms: performance.now() });
@@ -176,7 +192,7 @@ export function connect(bases, tape, fetch, mayHoldGroup) {
       Object.assign(node, { id: status.node_id, check: null });
       nodes.set(node.id, node);
     }
-    node.heard = true;
+    Object.assign(node, { heard: true, has_admitted: true, denial: null });
     group ??= status.group ?? null;
     status.unix_ms = Date.now();
     findOthers(node, status);
@@ -214,6 +230,15 @@ export function connect(bases, tape, fetch, mayHoldGroup) {
     heard: () => [...nodes.values()].filter((node) => node.heard).map((node) => node.id),
     /** The nodes that answer, but do not let this page read them: their numbers, or their addresses. */
     refusing: () => [...nodes.values()].filter((node) => node.refuses && !node.heard).map((node) => node.id),
+    /** The nodes that deny this page access, each with its `denial`. */
+    denying: () => [...nodes.values()].filter((node) => node.denial && !node.removed_from),
+    /** Asks the nodes again at once, because the page has another token. */
+    retry() {
+      for (const node of nodes.values()) {
+        node.denial = null;
+        node.wake?.();
+      }
+    },
     /** The nodes that the page's policy forbids. A new page would have another policy if `is_named_by_home`. */
     blocked: () => [...nodes.values()].filter((node) => node.is_blocked && !node.heard && !node.removed_from),
     isHomeHeard: () => [...nodes.values()].some((node) => node.is_given && node.heard && !node.silent),

@@ -91,7 +91,7 @@ export function createTape({ clock = null, act = null, leave }) {
     const id = event.node ?? event.node_id;
     const server = newest.servers[id];
     // It is a node of another group.
-    if (["disconnected", "checked"].includes(event.event) && !server) return;
+    if (["disconnected", "denied", "checked"].includes(event.event) && !server) return;
     if (server?.silent && isOwn(event) && event.event !== "answers") append({ event: "answers", node: id }, at_us);
     event.at_us = settled_us = Math.max(at_us, settled_us);
     if (told.length - kept.at(-1).next >= KEPT_EVERY)

@@ -1,9 +1,10 @@
 // The token that the nodes ask for, if they do. The browser forgets it when the tab is closed.
 
-import { html } from "./dom.js";
-
 /** The ports of `raftctl page`, if that serves this page. It then passes on all requests to the nodes. */
 export const proxyPorts = document.querySelector("meta[name='raft-node']")?.dataset.proxyPorts?.split(",") ?? null;
+
+/** Maximum time for the request that tries a token. */
+const TRY_MS = 10_000;
 
 const keyOf = (bases) => `raft-token ${bases}`;
 
@@ -18,34 +19,42 @@ export function takeLinkedToken(bases) {
   history.replaceState(null, "", rest ? `${address}#${rest}` : address);
 }
 
-/** Whether no network can read a request to this URL. */
-const isPrivate = ({ protocol, hostname }) =>
-  protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+/** Whether no network can read a request to this address. */
+export function isPrivate(address) {
+  const { protocol, hostname } = new URL(address, location.href);
+  return protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+}
 
-/**
- * A form for the token in `bar`, seen while a node refuses what it gets. Each cluster has its own token: `bases` are the
- * addresses of its nodes.
- */
-export function createToken(bar, bases) {
+/** Resolves to why an answer denies this page access, in the words of its node, or to null. */
+export async function denialIn(answer) {
+  if (![401, 403].includes(answer.status)) return null;
+  const body = await answer.json().catch(() => null);
+  // The proxy has not heard of this node yet.
+  if (body?.error === "not_passed_on") return null;
+  return String(body?.detail || `the answer is HTTP ${answer.status}`);
+}
+
+/** The token in a pasted text, which may be a whole header or a whole link. */
+const tokenIn = (text) => text.trim().replace(/^(authorization:\s*)?bearer\s+|^https?:\S*[#&]token=/i, "");
+
+/** Why a text is no token, or null. A browser cannot put other characters than those of ASCII into a header intact. */
+function flawOf(token) {
+  if (!token) return "enter a token";
+  const characters = [...token];
+  const at = characters.findIndex((character) => !/[ -~]/.test(character));
+  if (at < 0) return null;
+  const code = characters[at].codePointAt(0).toString(16).toUpperCase().padStart(4, "0");
+  const look = /[\p{C}\p{Z}]/u.test(characters[at]) ? "invisible" : characters[at];
+  return `character ${at + 1} (${look}, U+${code}) cannot be part of a token. Copy it as plain text, or check the keyboard's layout`;
+}
+
+/** Each cluster has its own token: `bases` are the addresses of its nodes. */
+export function createToken(bases) {
   const key = keyOf(bases);
-  const field = html("input", { type: "password", autocomplete: "off", "aria-label": "Token", required: true });
-  const form = html("form", { hidden: true, onsubmit: take }, "Open the link of raftctl page, or give a token ", field);
-  form.append(html("button", { class: "plain" }, "Send it"));
-  const advice = html("span", { hidden: true }, "A token would travel in clear text: open the link of raftctl page");
-  bar.append(form, advice);
   // The nodes that have asked for a token, by their origins.
   const asking = new Set();
   // The nodes that are reached through the proxy, in the order of their first requests.
   const proxied = [];
-  // The token that a node has refused last.
-  let refused = null;
-
-  function take(event) {
-    event.preventDefault();
-    sessionStorage.setItem(key, field.value.trim());
-    field.value = "";
-    form.hidden = true;
-  }
 
   /** A browser has only six connections to a port, and each stream keeps one. So the nodes share out the proxy's ports. */
   function fetchThroughProxy(address, options, headers) {
@@ -60,33 +69,51 @@ export function createToken(bar, bases) {
 
   /** The token is only sent to nodes that ask for it, because others do not let pages send one. */
   async function fetchFromNode(address, options, headers, token) {
-    const url = new URL(address, location.href);
-    const answer = token && asking.delete(url.origin) ? null : await fetch(address, options);
-    if (answer && answer.status !== 401) return answer;
-    if (!isPrivate(url)) {
-      advice.hidden = false;
-      return answer;
-    }
+    const { origin } = new URL(address, location.href);
+    const answer = token && asking.delete(origin) ? null : await fetch(address, options);
+    if (answer && (answer.status !== 401 || !isPrivate(address))) return answer;
     const second = token ? await fetch(address, { ...options, headers }) : answer;
     // If the request has failed, the node may have been restarted without tokens, so the next one asks without.
-    asking.add(url.origin);
+    asking.add(origin);
     return second;
   }
 
+  function fetchWith(token, address, options) {
+    const headers = { ...options.headers, ...(token && { authorization: `Bearer ${token}` }) };
+    if (!proxyPorts) return fetchFromNode(address, options, headers, token);
+    return fetchThroughProxy(address, options, headers).catch((error) => {
+      if (options.signal?.aborted) throw error;
+      // The proxy also answers for a node that is down. So this failure says nothing of the node.
+      const detail = "raftctl page does not answer. Run it again, and open its new link";
+      return Response.json({ detail }, { status: 403 });
+    });
+  }
+
+  /** Like `fetch`, with the token. */
+  async function fetchWithToken(address, options = {}) {
+    const token = sessionStorage.getItem(key);
+    const answer = await fetchWith(token, address, options);
+    const is_outdated = answer.status === 401 && sessionStorage.getItem(key) !== token;
+    return is_outdated ? fetchWithToken(address, options) : answer;
+  }
+
+  /** Keeps the token in `text` if the node at `base` takes it. Resolves to why it was not kept, or to null. */
+  async function signIn(text, base) {
+    const token = tokenIn(text);
+    const flaw = flawOf(token);
+    if (flaw) return flaw;
+    const options = { signal: AbortSignal.timeout(TRY_MS), cache: "no-store" };
+    const answer = await fetchWith(token, `${base}status`, options).catch(() => null);
+    if (!answer) return "the node does not answer, so the token was not checked. Try again";
+    const denial = await denialIn(answer);
+    if (!denial) sessionStorage.setItem(key, token);
+    return denial;
+  }
+
   return {
-    /** Like `fetch`, with the token. */
-    async fetch(address, options = {}) {
-      const token = sessionStorage.getItem(key);
-      if (token !== refused) form.hidden = true;
-      const headers = { ...options.headers, authorization: `Bearer ${token}` };
-      const answer = await (proxyPorts ? fetchThroughProxy : fetchFromNode)(address, options, headers, token);
-      // Another one may have been given meanwhile.
-      if (answer.status === 401 && sessionStorage.getItem(key) === token && isPrivate(new URL(answer.url))) {
-        refused = token;
-        form.hidden = false;
-      }
-      return answer;
-    },
-    close: () => [form, advice].forEach((element) => element.remove()),
+    fetch: fetchWithToken,
+    signIn,
+    signOut: () => sessionStorage.removeItem(key),
+    isKept: () => sessionStorage.getItem(key) !== null,
   };
 }

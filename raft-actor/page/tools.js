@@ -6,20 +6,20 @@ import { membersOf } from "./members.js";
 import { answerText, commandText, duration, serverName } from "./names.js";
 
 /**
- * Fills each panel when it opens. `view()` is what the lab says now. `on.act(action)` carries an action out, `on.start(count, rules)`
+ * Fills each panel when it opens. `on.view()` is what the lab says now. `on.act(action)` carries an action out, `on.start(count, rules)`
  * begins anew, `on.run()` returns the run, and `on.cutting` says how a line across the ring cuts.
  */
-export function createTools({ servers, network, clients }, { view, ...on }) {
+export function createTools({ servers, network, clients }, on) {
   const onOpen = (panel, fill) =>
     panel.addEventListener("beforetoggle", (event) => {
-      if (event.newState === "open") panel.replaceChildren(...fill(panel, view(), on).filter(Boolean));
+      if (event.newState === "open") panel.replaceChildren(...fill(panel, on.view(), on).filter(Boolean));
     });
   onOpen(servers, ofServers);
   onOpen(network, ofNetwork);
   onOpen(clients, ofClients);
 }
 
-function ofServers(panel, view, { act, start }) {
+function ofServers(panel, view, { act, start, view: viewNow }) {
   const members = membersOf(view);
   const next = members.changing_to ?? members;
   const roles = new Map(
@@ -41,6 +41,12 @@ function ofServers(panel, view, { act, start }) {
     });
   const having = (role) => [...roles].filter(([, one]) => one === role).map(([id]) => id);
   const { settings } = view;
+  // A scene or a link may have another range than the slider sets.
+  const longest = (ms) => (ms === settings.election_ms_min ? settings.election_ms_max : 2 * ms);
+  function setTiming(change) {
+    const running = viewNow().servers.filter((server) => server.role !== "stopped");
+    return act({ act: "settings", ...change }) && running.every(({ node_id }) => act({ act: "restart", server: node_id }));
+  }
   return [
     head(panel, "Servers"),
     html("h3", {}, "Members"),
@@ -72,19 +78,20 @@ function ofServers(panel, view, { act, start }) {
       ),
     ),
     html("h3", {}, "Timing"),
+    html("p", {}, "A server reads these values when it starts, so a change restarts all running servers."),
     slider({
       label: "Election timeout",
       stops: roundNumbers(50, 5000),
       value: settings.election_ms_min,
-      show: (ms) => `${ms} to ${2 * ms} ms`,
-      change: (ms) => act({ act: "settings", election_ms_min: ms, election_ms_max: 2 * ms }),
+      show: (ms) => `${ms} to ${longest(ms)} ms`,
+      change: (ms) => setTiming({ election_ms_min: ms, election_ms_max: longest(ms) }),
     }),
     slider({
       label: "Heartbeat",
       stops: roundNumbers(10, 2000),
       value: settings.heartbeat_ms,
       show: (ms) => `every ${ms} ms`,
-      change: (ms) => act({ act: "settings", heartbeat_ms: ms }),
+      change: (ms) => setTiming({ heartbeat_ms: ms }),
     }),
     html("h3", {}, "Begin anew"),
     segments({
@@ -176,8 +183,8 @@ function ofNetwork(panel, view, { act, cutting }) {
 }
 
 function ofClients(panel, view, { act, run }) {
-  const key = html("input", { value: "x", size: 4, maxlength: 12, "aria-label": "Key", required: true });
-  const value = html("input", { size: 6, maxlength: 12, "aria-label": "Value", placeholder: "value" });
+  const key = html("input", { value: "x", size: 4, "aria-label": "Key", required: true });
+  const value = html("input", { size: 6, "aria-label": "Value", placeholder: "value" });
   const server = html(
     "select",
     { "aria-label": "Server" },
@@ -217,7 +224,7 @@ function ofClients(panel, view, { act, run }) {
       show: (count) => `${count || "none"}`,
       change: (count) => {
         rate.count = count;
-        act({ act: "clients", ...rate });
+        return act({ act: "clients", ...rate });
       },
     }),
     slider({
@@ -227,7 +234,7 @@ function ofClients(panel, view, { act, run }) {
       show: (us) => `every ${duration(us)}`,
       change: (every_us) => {
         rate.every_us = every_us;
-        act({ act: "clients", ...rate });
+        return act({ act: "clients", ...rate });
       },
     }),
     answered.length > 0 &&

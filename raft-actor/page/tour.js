@@ -50,6 +50,9 @@ const READING_MS = 1400;
 /** How long the movement of a step takes, unless it says so itself. */
 const SECONDS = 2.5;
 
+/** The end of the address of a step, or of the task behind the last step. */
+const hashOf = ({ name, steps }, at) => (at === steps.length ? `#task=${name}` : `#tour=${name}${at > 0 ? `.${at + 1}` : ""}`);
+
 /**
  * Draws into `panel` and `bar`. `button` opens the tour, `tab` shows its text again after something else was looked at.
  * `toLab()` ends live mode, or a recording.
@@ -76,8 +79,8 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
   /** The heartbeats of the step and the replies to them, by the numbers of the messages; and the rounds of the former. */
   const [heartbeats, rounds] = [new Set(), new Set()];
 
-  const page = createTourPanel({ panel, bar }, CHAPTERS, solved, { go, open, again: () => show(), copy, leave });
-  button.addEventListener("click", () => (chapter ? tabs.show("tour") : open(...place_left)));
+  const page = createTourPanel({ panel, bar }, CHAPTERS, solved, { go, open: turnTo, again: () => show(), copy, leave });
+  button.addEventListener("click", () => (chapter ? tabs.show("tour") : turnTo(...place_left)));
   tab.hidden = true;
 
   const isTask = () => at === chapter.steps.length;
@@ -102,6 +105,12 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
     return true;
   }
 
+  /** Opens a step that the reader has chosen. It gets an entry in the browser's history, so that Back leads to the step before. */
+  function turnTo(what, step) {
+    if (what !== chapter || step !== at) history.pushState(null, "", hashOf(what, step));
+    open(what, step);
+  }
+
   function open(what, step) {
     [chapter, at] = [what, step];
     tab.hidden = false;
@@ -110,8 +119,7 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
     page.focus();
   }
 
-  /** `is_replaced`: another run has taken the place of the tour's. */
-  function close(is_replaced) {
+  function close() {
     const over = isTask() && chapter === CHAPTERS.at(-1);
     place_left = over ? [CHAPTERS[0], 0] : [chapter, at];
     chapter = attempt = null;
@@ -122,19 +130,20 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
     Object.assign(player, { halt_us: Infinity, delay_ms: 0, changed: true });
     if (!document.body.dataset.source) player.setSlowdown(SLOWDOWN.usual);
     tabs.show("story");
-    if (!is_replaced || !/^#(run|nodes)=/.test(location.hash)) history.replaceState(null, "", "#");
+    // If another address has ended the tour, that one stays.
+    if (/[#&](tour|task)=/.test(location.hash)) history.pushState(null, "", "#");
   }
 
   function leave() {
-    close(false);
+    close();
     player.play();
     button.focus({ focusVisible: false });
   }
 
   function go(by) {
     const number = CHAPTERS.indexOf(chapter);
-    if (at + by >= 0 && at + by <= chapter.steps.length) open(chapter, at + by);
-    else if (CHAPTERS[number + by]) open(CHAPTERS[number + by], by > 0 ? 0 : CHAPTERS[number + by].steps.length);
+    if (at + by >= 0 && at + by <= chapter.steps.length) turnTo(chapter, at + by);
+    else if (CHAPTERS[number + by]) turnTo(CHAPTERS[number + by], by > 0 ? 0 : CHAPTERS[number + by].steps.length);
     else if (by > 0) leave();
   }
 
@@ -171,8 +180,7 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
     spotlight.on(page.show(chapter, at));
     page.setWaiting(waiting);
     tabs.show("tour");
-    const name = isTask() ? `task=${chapter.name}` : `tour=${chapter.name}${at > 0 ? `.${at + 1}` : ""}`;
-    history.replaceState(null, "", `#${name}`);
+    history.replaceState(null, "", hashOf(chapter, at));
   }
 
   /** Shows the attempt that a link brings, and whether it solves the task. It does not count as the reader's own. */
@@ -260,6 +268,7 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
 
   return {
     follow,
+    leave,
     update,
     tell,
     calm,
@@ -280,7 +289,7 @@ export function createTour({ panel, bar, button, tab }, { lab, player, tabs, ref
     },
     forked(after_us) {
       if (!chapter || loading) return;
-      if (after_us < 0) return close(true);
+      if (after_us < 0) return close();
       attempt?.forget(after_us);
       has_acted = true;
       if (isTask() || away) return;

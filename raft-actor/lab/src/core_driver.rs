@@ -278,7 +278,7 @@ impl Server {
         }
     }
 
-    /// Refuses the writes whose log entries are overwritten, because those entries are never applied.
+    /// Refuses the writes whose log entries are overwritten. Another server may still commit those entries.
     fn refuse_overwritten_writes(&mut self, write: Option<&LogWrite>, env: &mut ServerEnvironment<'_>) {
         let from = match write {
             Some(LogWrite::Replace(entries)) => entries.first_index(),

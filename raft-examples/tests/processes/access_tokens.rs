@@ -61,13 +61,10 @@ fn node_configured_by_file_requires_token() {
     }
 
     let Some(mut tab) = Tab::navigate(node.base(), 1280, 800) else { return };
-    tab.wait_for("document.querySelector('#source form')?.checkVisibility()");
-    let _: bool = tab.get(&format!(
-        "(() => {{ const form = document.querySelector('#source form'); form.querySelector('input').value = '{reader}'; \
-         form.requestSubmit(); return true; }})()"
-    ));
+    tab.wait_for("document.activeElement.matches('#sign-in input')");
+    tab.paste(&reader);
+    tab.press("Enter");
     tab.wait_for("document.querySelector('#source').textContent.includes('cluster dev')");
-    tab.wait_for("!document.querySelector('#source form').checkVisibility()");
 }
 
 #[test]

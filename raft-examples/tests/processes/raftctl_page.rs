@@ -27,7 +27,7 @@ fn await_all_nodes(tab: &mut Tab, size: usize) {
             "document.querySelector(`[data-member='{id}'] [data-column=ready]`)?.textContent === 'yes'"
         ));
     }
-    tab.wait_for("location.hash === '' && !document.querySelector('#source form').checkVisibility()");
+    tab.wait_for("location.hash === '' && !document.querySelector('#sign-in').checkVisibility()");
     tab.wait_for("!document.querySelector('#source').textContent.includes('cannot be read')");
 }
 
@@ -35,13 +35,16 @@ fn await_all_nodes(tab: &mut Tab, size: usize) {
 #[test]
 fn page_shows_all_nodes_of_a_cluster_with_a_secret() {
     let mut cluster = start_with_secret(7, "");
-    let (_proxy, link) = start_proxy(&cluster, "--secret secret");
+    let (mut proxy, link) = start_proxy(&cluster, "--secret secret");
     let Some(mut tab) = Tab::navigate(&link, 1280, 800) else { return };
     await_all_nodes(&mut tab, 7);
     cluster.nodes[2].kill();
     tab.wait_for("document.querySelector(`[data-node='3']`).dataset.role === 'stopped'");
     tab.reload("");
     await_all_nodes(&mut tab, 2);
+    proxy.kill();
+    tab.wait_for("document.querySelector('#sign-in').innerText.includes('raftctl page does not answer')");
+    assert_eq!(tab.count("#health"), 0, "the page knows nothing of the nodes now");
 }
 
 #[test]
@@ -98,6 +101,7 @@ fn page_sends_no_token_in_clear_text() {
     let cluster = start_protected(cluster.with_founders(1, "--tokens tokens"));
     let link = format!("{}/#token={}", cluster.clients[0].base().replace("127.0.0.1", "db-1.localhost"), token.trim());
     let Some(mut tab) = Tab::navigate(&link, 1280, 800) else { return };
-    tab.wait_for("document.querySelector('#source').innerText.includes('clear text')");
+    tab.wait_for("document.querySelector('#sign-in').innerText.includes('clear text')");
+    assert_eq!(tab.count("#sign-in input"), 0);
     assert!(!tab.text("#source").contains("cluster test"));
 }

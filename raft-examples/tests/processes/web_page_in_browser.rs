@@ -9,6 +9,7 @@ use raft_tests::raft_sim::{EventLogFile, RunConfig, attempt_recorded};
 use raft_tests::register::Register;
 use serde_json::{Value, json};
 
+use crate::raftctl_credentials::{start_protected, succeed};
 use crate::tab::Tab;
 use crate::{kv, raftctl};
 
@@ -115,6 +116,64 @@ fn page_follows_the_replacement_of_members() {
     raftctl::expect_success_on(&cluster.clients[0], &["add", &format!("4={address}")]);
     await_text(&mut tab, "[data-member='4'] [data-column=ready]", "yes");
     assert!(!tab.text("#source").contains("--allow-origin"));
+}
+
+#[test]
+fn page_advises_init_while_no_cluster_exists() {
+    let mut cluster = kv::cluster();
+    cluster.add("--join").restart();
+    let node = cluster.ports.client(0);
+    eventually("the node answers", || node.status().ok());
+    let Some(mut tab) = Tab::navigate(node.base(), 1280, 800) else { return };
+    await_text(&mut tab, "#member-table ul", "If the cluster is new, found it: raftctl --node ");
+    assert!(tab.text("#health").ends_with("S1 belongs to no cluster yet"));
+    let advice = tab.text("#member-table ul");
+    assert!(advice.contains(" init. ") && !advice.contains(" add "), "{advice}");
+    raftctl::expect_success_on(&node, &["init"]);
+    await_text(&mut tab, "#health", "Leader S1");
+}
+
+/// Waits until the field of the form has the focus, and sends a text from it.
+fn enter_token(tab: &mut Tab, text: &str) {
+    tab.wait_for("document.activeElement.matches('#sign-in input')");
+    tab.paste(text);
+    tab.press("Enter");
+}
+
+#[test]
+fn page_says_why_a_token_fails_and_signs_in_and_out() {
+    let cluster = kv::cluster();
+    let kept = succeed(&cluster, "$CTL token read ada --tokens tokens; cp tokens without-bob");
+    let revoked = succeed(&cluster, "$CTL token read bob --tokens tokens");
+    let cluster = start_protected(cluster.with_founders(2, "--tokens tokens"));
+    let Some(mut tab) = Tab::navigate(cluster.clients[0].base(), 1280, 800) else { return };
+    let await_cluster = |tab: &mut Tab| {
+        await_text(tab, "body:not([data-sign-in]) #health", "majority: 2 of 2 voters");
+        assert_eq!((tab.count("#sign-in"), tab.count("#health")), (0, 1));
+    };
+    for (text, says) in [
+        ("wrong", "This node does not know the token"),
+        ("“quoted”", "Character 1 (“, U+201C) cannot be part of a token"),
+        ("zero\u{200b}width", "Character 5 (invisible, U+200B)"),
+        ("токен", "Character 1 (т, U+0442)"),
+    ] {
+        enter_token(&mut tab, text);
+        await_text(&mut tab, "#sign-in [role=alert]", says);
+        assert_eq!((tab.count("#sign-in input[aria-invalid]"), tab.get::<u64>("sessionStorage.length")), (1, 0));
+    }
+    enter_token(&mut tab, &format!("Bearer {}", revoked.trim()));
+    await_cluster(&mut tab);
+
+    succeed(&cluster, "mv without-bob tokens");
+    await_text(&mut tab, "#sign-in:not([hidden]) [role=alert]", "may have been revoked");
+    assert_eq!((tab.count("#health, main"), tab.get::<String>("document.title")), (0, "▲ Not signed in · test".into()));
+    enter_token(&mut tab, kept.trim());
+    await_cluster(&mut tab);
+
+    tab.click_text("#sign-button", "Sign out");
+    tab.wait_for("document.activeElement.matches('#sign-in input')");
+    assert_eq!(tab.get::<(u64, u64)>("[sessionStorage.length, raft.player.view.servers.length]"), (0, 0));
+    assert_eq!(tab.text("#sign-in [role=alert]"), "");
 }
 
 /// The page is opened after the elections and after the removal, so it knows of both only from the nodes' histories.

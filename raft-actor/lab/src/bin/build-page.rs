@@ -197,6 +197,6 @@ mod tests {
         let (lab, _) = lab.split_once("</script>").expect("and ends");
         let page = build_page(&page_directory(), lab).expect("it can be built");
         assert!(committed == page, "raft.html is stale: run `cargo run -p raft-lab --bin build-page`");
-        assert!(page.len() <= 650_000, "the page has {} bytes; 650 000 are the most", page.len());
+        assert!(page.len() <= 665_000, "the page has {} bytes; 665 000 are the most", page.len());
     }
 }

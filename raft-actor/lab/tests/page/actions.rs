@@ -208,6 +208,49 @@ fn pasted_link_and_saved_file_open_at_their_moment() {
 }
 
 #[test]
+fn write_without_an_answer_has_an_unknown_outcome() {
+    let Some(mut tab) = open_page() else { return };
+    tab.run(
+        "const server = leader().node_id; raft.player.act({act: 'request', server, command: {set: ['k', 'v']}}); \
+         while (!view().servers.some((one) => one.node_id !== server && one.log.at(-1).text === 'k=v')) raft.player.next(); \
+         raft.player.act({act: 'stop', server}); raft.player.seek(raft.player.now_us + 4e6);",
+    );
+    assert_eq!(tab.get::<String>("leader().data.k"), "v");
+    assert!(tab.text("#requests ul").ends_with("k = v outcome unknown"));
+    assert_eq!(tab.text(".client .words"), "? outcome unknown");
+}
+
+#[test]
+fn sliders_show_the_timing_that_the_servers_use() {
+    let Some(mut tab) = open_page() else { return };
+    tab.click("[popovertarget=servers]");
+    tab.run(
+        "window.slide = (at) => { const input = document.querySelectorAll('#servers .slider input')[at]; input.value = input.max; \
+         for (const type of ['input', 'change']) input.dispatchEvent(new Event(type)); return input.nextSibling.textContent; };",
+    );
+    assert_eq!(tab.get::<String>("slide(1)"), "every 50 ms", "the lab refuses a heartbeat beyond the timeout");
+    assert_eq!(tab.get::<String>("slide(0)"), "5000 to 10000 ms");
+    tab.run("raft.player.seek(raft.player.now_us + 4.9e6);");
+    assert!(tab.get::<bool>("view().servers.every((one) => one.role === 'follower')"));
+    tab.run("raft.player.seek(raft.player.now_us + 6e6);");
+    assert_soon(&mut tab, "leader()");
+}
+
+#[test]
+fn field_takes_the_longest_key_that_the_lab_allows() {
+    let Some(mut tab) = open_page() else { return };
+    tab.click("[popovertarget=clients]");
+    tab.run("document.querySelector('#clients input').select();");
+    tab.paste(&"k".repeat(41));
+    tab.press("Enter");
+    assert!(tab.text("#notice").starts_with("A key has 1 to 40 characters"));
+    tab.run("document.querySelector('#clients input').select();");
+    tab.paste(&"k".repeat(40));
+    tab.press("Enter");
+    assert_soon(&mut tab, "leader().data['k'.repeat(40)]");
+}
+
+#[test]
 fn panels_keep_their_state() {
     let Some(mut tab) = open_page() else { return };
     tab.click("[data-node='1'] .disc");

@@ -140,6 +140,45 @@ fn refused_origin_is_explained() {
     );
 }
 
+#[test]
+fn node_that_denies_access_does_not_count_as_down() {
+    let Some(mut tab) = open_live() else { return };
+    tab.run(
+        "for (const id of [2, 3]) { nodes[id].denies = true; hangUp(id); } \
+         await passUntil(() => health().endsWith('S2 and S3 closed to this page'));",
+    );
+    let line =
+        "warning: Leader S1, term 2 · majority not known: 1 of 3 voters · no lag · S2 and S3 closed to this page";
+    assert_eq!(tab.get::<String>("health()"), line);
+    tab.wait_for(
+        "document.querySelector('#source').textContent.includes('S2 and S3 deny access: the token is unknown')",
+    );
+    assert_eq!((tab.count("#sign-in"), tab.count("#member-table li")), (0, 0));
+    tab.run(
+        "nodes[2].denies = false; nodes[3].down = true; \
+         await passUntil(() => health().endsWith('2 of 3 voters · no lag · S3 not connected'));",
+    );
+}
+
+#[test]
+fn paused_or_slowed_dashboard_tells_the_present() {
+    for (hold_back, bar) in [("raft.player.pause()", "Paused"), ("raft.player.setSlowdown(1000)", "Not live")] {
+        let Some(mut tab) = open_live() else { return };
+        tab.run(&format!(
+            "{hold_back}; for (const id of [1, 2, 3]) {{ nodes[id].down = true; hangUp(id); }} \
+             await passUntil(() => health().endsWith('S1, S2 and S3 not connected'));"
+        ));
+        assert_eq!(tab.get::<String>("health()"), "bad: Now: No node answers · S1, S2 and S3 not connected");
+        let said = tab.text("#source[data-behind] span");
+        assert!(said.starts_with(&format!("{bar}: cluster test at ")), "{said}");
+        assert!(said.ends_with(" ago · ✓ Leader S1, term 2"), "{said}");
+        assert_eq!(tab.count(".server.leader"), 1, "the picture stays in the past");
+        tab.click_text("#source button", "Back to now");
+        tab.run("await passUntil(() => health().startsWith('bad: No node answers'));");
+        assert_eq!((tab.count(".server.leader"), tab.count("[data-behind]")), (0, 0));
+    }
+}
+
 /// The leader's stream is later than the time for which the page holds all events back.
 #[test]
 fn follower_waits_for_a_late_leader_to_tell_its_commit() {

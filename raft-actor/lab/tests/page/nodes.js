@@ -56,6 +56,7 @@ window.resetNodes = () => {
     down: false,
     frozen: false,
     refuses: false,
+    denies: false,
     born_ms: started - id * 1e6,
   });
   window.nodes = Object.fromEntries(voters.map((id) => [id, make(id)]));
@@ -71,6 +72,7 @@ window.fetch = async (address, { signal, mode } = {}) => {
   const node = nodes[address[8]];
   if (node.down || (node.refuses && mode !== "no-cors")) throw new TypeError("Failed to fetch");
   if (mode === "no-cors") return new Response("");
+  if (node.denies) return Response.json({ error: "token_unknown", detail: "the token is unknown" }, { status: 401 });
   if (node.frozen) await new Promise((_, fail) => signal.addEventListener("abort", fail));
   const start = (stream) => {
     write(stream, node.status);

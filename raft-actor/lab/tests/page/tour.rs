@@ -263,6 +263,27 @@ fn keys_turn_pages_and_space_pauses() {
 }
 
 #[test]
+fn back_and_forward_turn_the_pages() {
+    let Some(mut tab) = Tab::open("") else { return };
+    let travel = |tab: &mut Tab, by: i32| {
+        tab.run(&format!(
+            "await new Promise((done) => {{ onhashchange = () => setTimeout(done); history.go({by}); }});"
+        ));
+    };
+    tab.click("#tour-button");
+    let first = tab.text("#tour .told");
+    tab.click("#tour-next");
+    let second = tab.text("#tour .told");
+    assert_ne!(first, second);
+    travel(&mut tab, -1);
+    assert_eq!(tab.text("#tour .told"), first);
+    travel(&mut tab, -1);
+    assert_eq!(tab.count("#tour"), 0, "the page is as it was before the tour");
+    travel(&mut tab, 2);
+    assert_eq!((tab.text("#tour .told"), tab.count("#tour")), (second, 1));
+}
+
+#[test]
 fn entries_of_another_chapter_do_not_stay_in_the_logs() {
     let Some(mut tab) = Tab::open("#tour=partition.2") else { return };
     let entry = "[data-log='1'] [data-index='3'] span";
