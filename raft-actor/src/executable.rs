@@ -33,7 +33,7 @@ const HOSTS_MAX: usize = 1 << 10;
 /// the state machine, if the host starts with one.
 pub(crate) fn executable_hash(machine_code: Option<usize>) -> Option<u64> {
     let warn = |error: &io::Error| {
-        tracing::warn!(%error, "the executable cannot be read, so this node's states are not compared");
+        crate::log::warn!(%error, "the executable cannot be read, so this node's states are not compared");
     };
     let own_code = (executable_hash as *const ()).addr();
     let addresses = Vec::from_iter(machine_code.into_iter().chain([own_code]));

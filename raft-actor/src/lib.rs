@@ -185,6 +185,7 @@ pub mod internal;
 mod latency;
 mod local_cluster;
 mod local_secret;
+mod log;
 pub mod log_storage;
 mod machine_errors;
 pub mod manual;

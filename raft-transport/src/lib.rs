@@ -71,6 +71,7 @@ pub mod tls;
 #[path = "tls/absent.rs"]
 mod tls;
 
+use raft_actor::internal::log;
 #[cfg(test)]
 use raft_test_support::fuzz;
 

@@ -64,6 +64,8 @@ mod shard;
 #[cfg(feature = "sim")]
 pub mod sim;
 
+use raft_actor::internal::log;
+
 pub use api::admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use api::backup::file::{BackupCheck, BackupSummary, SalvageReport};
 pub use api::backup::stored::{StoredEntities, StoredEntity};

@@ -67,7 +67,7 @@ impl Certificates {
             ("HTTPS certificate", self.of_https.as_ref().map(ServerCertificate::expires_at)),
         ];
         for (what, _) in expiries.into_iter().filter(|(_, at)| at.is_some_and(|at| at < SystemTime::now())) {
-            tracing::warn!("the {what} of this node has expired, so others refuse it");
+            crate::log::warn!("the {what} of this node has expired, so others refuse it");
         }
     }
 
@@ -97,10 +97,10 @@ impl Certificates {
     pub(super) fn reload(&self) {
         let log = |option: &str, reloaded: Option<Result<bool, TlsError>>| match reloaded {
             None => {}
-            Some(Ok(true)) => tracing::info!("new connections use the new certificate files of {option}"),
-            Some(Ok(false)) => tracing::info!("the files of {option} have not changed"),
+            Some(Ok(true)) => crate::log::info!("new connections use the new certificate files of {option}"),
+            Some(Ok(false)) => crate::log::info!("the files of {option} have not changed"),
             Some(Err(error)) => {
-                tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
+                crate::log::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
         };
         log(

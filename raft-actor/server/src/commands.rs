@@ -54,7 +54,10 @@ pub(crate) fn run_program(
             // Ignore a failure to write: the reader has exited, as with `| head -1`.
             let (_, code) = match check(&config, &application) {
                 Ok(()) => (writeln!(stdout(), "{}", config.overview()), ExitCode::SUCCESS),
-                Err(failure) => (writeln!(stderr(), "{name}: {failure}{note}"), ExitCode::from(failure.exit_code())),
+                Err(failure) => {
+                    let message = failure.printable(failure.to_string());
+                    (writeln!(stderr(), "{name}: {message}{note}"), ExitCode::from(failure.exit_code()))
+                }
             };
             return code;
         }
@@ -72,7 +75,7 @@ pub(crate) fn run_program(
                     Some(advice) => failure.last_message_of_dev(&advice),
                     None => failure.last_message_of_node(&data_dir),
                 };
-                log.lines().push_line(format_args!("{name}: {message}{note}"));
+                log.lines().push_line(format_args!("{name}: {}{note}", failure.printable(message)));
                 ExitCode::from(failure.exit_code())
             }
         }
@@ -99,7 +102,7 @@ pub(crate) fn run(
             filter.cover_log_crate();
         }
         if let Some(note) = note_of_prefixes(&config.renamed) {
-            tracing::info!("{note}");
+            crate::log::info!("{note}");
         }
         application.renamed_options = config.renamed;
         match config.command {

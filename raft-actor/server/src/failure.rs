@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use raft_actor::internal::Remedy;
+use raft_actor::internal::log::OneLine;
 use raft_actor::log_storage::LogError;
 use raft_actor::{StartError, StopReason};
 
@@ -85,7 +86,8 @@ pub enum Failure {
     },
     /// The backup of entities in a new data directory cannot be restored.
     #[error(
-        "cannot restore {path}: {reason}. Start again to retry, or run raftctl restore with another empty directory"
+        "cannot restore {path}: {}. Start again to retry, or run raftctl restore with another empty directory",
+        OneLine(reason)
     )]
     #[non_exhaustive]
     Restore {
@@ -104,7 +106,8 @@ pub enum Failure {
     },
     /// The node could not start.
     #[error(
-        "node {id} cannot start: {source}{}{}",
+        "node {id} cannot start: {}{}{}",
+        OneLine(source),
         options_for(source.remedy()),
         owner_advice(source).unwrap_or_default()
     )]
@@ -124,7 +127,7 @@ pub enum Failure {
         source: BoxError,
     },
     /// A task of the application has failed.
-    #[error("a task of node {id} has failed: {reason}")]
+    #[error("a task of node {id} has failed: {}", OneLine(reason))]
     #[non_exhaustive]
     Task {
         /// The id of the node.
@@ -133,7 +136,7 @@ pub enum Failure {
         reason: String,
     },
     /// The node stopped without being asked to.
-    #[error("node {id} stopped: {reason}{}", stop_advice(reason))]
+    #[error("node {id} stopped: {}{}", OneLine(reason), stop_advice(reason))]
     Stopped {
         /// The id of the node that stopped.
         id: u64,
@@ -162,6 +165,11 @@ impl Failure {
                 }
         );
         if is_wrong_option { 2 } else { 1 }
+    }
+
+    /// Escapes the control characters in a message about this failure, unless its lines are a command or a schema to copy.
+    pub(crate) fn printable(&self, message: String) -> String {
+        if matches!(self, Self::Options(_) | Self::Machine { .. }) { message } else { OneLine(message).to_string() }
     }
 
     /// Returns the last message of the command `node`, which has this data directory.

@@ -23,7 +23,7 @@ impl JobsRequest {
         let order =
             read_json(body, BODY_BYTES_MAX, |why| InvalidRequest::BadParameter { detail: format!("{why}. {example}") })
                 .await?;
-        tracing::warn!(?order, "an operator has given an order for jobs");
+        crate::log::warn!(?order, "an operator has given an order for jobs");
         Ok(order)
     }
 

@@ -58,6 +58,7 @@ pub mod input;
 pub mod internal;
 pub mod output;
 
+use raft_actor::internal::log;
 #[cfg(test)]
 use raft_test_support::fuzz;
 

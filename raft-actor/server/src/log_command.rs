@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
+use raft_actor::internal::log::OneLine;
 use raft_actor::internal::remote;
 use raft_actor::recovery::{RecoveryError, StoredCommand, StoredLog};
 use raft_actor::{GroupId, LogIndex};
@@ -72,7 +73,7 @@ pub(crate) fn run_if_asked(program: &str, service: &dyn Service, args: &[OsStrin
         // The reader has all that it wants, as with `| head`.
         Err(LogFailure::Write(error)) if error.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failure) => {
-            let _ = writeln!(stderr(), "{program}: {failure}");
+            let _ = writeln!(stderr(), "{program}: {}", OneLine(&failure));
             ExitCode::from(if matches!(failure, LogFailure::WrongOption(_)) { 2 } else { 1 })
         }
     })
@@ -204,7 +205,7 @@ impl Printer<'_> {
     /// Writes to standard error, so that the output has only commands. On a terminal, the note follows those printed before.
     fn note(&mut self, text: impl Display) -> io::Result<()> {
         self.out.flush()?;
-        let _ = writeln!(stderr(), "{}: {text}", self.program);
+        let _ = writeln!(stderr(), "{}: {}", self.program, OneLine(text));
         Ok(())
     }
 }

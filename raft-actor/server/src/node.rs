@@ -132,11 +132,11 @@ fn say_how_to_go_on(application: &Application, options: &Node) {
     let init = format!("raftctl --node {}://{http}{}{secret} init", http_scheme(options), application.scope());
     let add = format!("add it through a member: raftctl --node URL{secret} add {id}=HOST:PORT");
     if options.joining.join.is_some() {
-        tracing::info!(
+        crate::log::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, {add}. If the cluster is new, found it once: {init}"
         );
     } else {
-        tracing::warn!(
+        crate::log::warn!(
             "this node belongs to no cluster yet, and waits. If it has had data, check --data-dir, which is {}. If that data is lost, \
              {add}. Only if the cluster is new, start each node of --peer once with --init, or run {init}",
             std::path::absolute(&options.data_dir).as_ref().unwrap_or(&options.data_dir).display()

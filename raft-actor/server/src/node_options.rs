@@ -97,7 +97,7 @@ impl NodeOptions {
             ("https-cert", has_https),
         ] {
             if !is_on && self.is_taken(name) {
-                tracing::warn!("--{name} does not protect the node of this program; set --{}", prefixed(name));
+                crate::log::warn!("--{name} does not protect the node of this program; set --{}", prefixed(name));
             }
         }
     }

@@ -39,7 +39,7 @@ pub(crate) fn check(options: &Node, program: &str) -> Result<(), OptionsError> {
 /// Logs what the options leave to the operator or to the program. `app` is the application's port, if there is one.
 pub(crate) fn warn(options: &Node, app: Option<(SocketAddr, PortServer)>) {
     if options.access.is_insecure && !(is_loopback(options.listen) && is_loopback(options.http)) {
-        tracing::warn!("this node runs with --insecure, so its ports are safe only on a network that you trust");
+        crate::log::warn!("this node runs with --insecure, so its ports are safe only on a network that you trust");
     }
     let has_plain_tokens = options.access.tokens.is_some() && !options.https.is_on();
     if has_plain_tokens {
@@ -47,7 +47,7 @@ pub(crate) fn warn(options: &Node, app: Option<(SocketAddr, PortServer)>) {
     }
     match app {
         Some((app, PortServer::Node)) if has_plain_tokens => warn_of_plain_tokens(app, "--app"),
-        Some((app, PortServer::Program)) => tracing::warn!("{}", of_program_port(format_args!("{app} (--app)"))),
+        Some((app, PortServer::Program)) => crate::log::warn!("{}", of_program_port(format_args!("{app} (--app)"))),
         Some((_, PortServer::Node)) | None => {}
     }
 }
@@ -55,7 +55,7 @@ pub(crate) fn warn(options: &Node, app: Option<(SocketAddr, PortServer)>) {
 /// The application's clients choose their own way, such as a load balancer that ends TLS.
 pub(crate) fn warn_of_plain_tokens(address: SocketAddr, option: &str) {
     if !is_loopback(address) {
-        tracing::warn!(
+        crate::log::warn!(
             "{address} ({option}) is not encrypted for the application's routes, so the network can read their data and \
              tokens; --https encrypts it"
         );

@@ -13,6 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use raft_actor::internal::log::OneLine;
 use tracing::Subscriber;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
@@ -123,11 +124,14 @@ fn take_own_hook() -> Option<PanicHook> {
     (!std::ptr::eq(&raw const *hook, &raw const *default)).then_some(hook)
 }
 
-/// Returns the text that the default panic hook prints. It does not go through `tracing`, because the panic may have
+/// Returns what the default panic hook prints, with the message on one line. It does not go through `tracing`, because the panic may have
 /// happened there.
 fn panic_message(panic: &PanicHookInfo<'_>) -> String {
     let thread = thread::current();
-    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+    let name = thread.name().unwrap_or("<unnamed>");
+    let place = panic.location().map(ToString::to_string).unwrap_or_default();
+    let text = panic.payload_as_str().unwrap_or("Box<dyn Any>");
+    let message = OneLine(format_args!("thread '{name}' panicked at {place}: {text}")).to_string();
     let backtrace = Backtrace::capture();
     match backtrace.status() {
         BacktraceStatus::Captured => format!("{message}\nstack backtrace:\n{backtrace}"),
@@ -149,7 +153,7 @@ fn start_log(default_filter: &str) -> Output {
     let filter = asked.as_ref().map(|asked| log_filter::parse_variable(asked));
     let lines = output.lines();
     if let (Some(asked), Some(Err(error))) = (&asked, &filter) {
-        lines.push_line(format_args!("RUST_LOG={asked} cannot be read: {error}. Logging {default_filter}"));
+        lines.push_line(OneLine(format_args!("RUST_LOG={asked} cannot be read: {error}. Logging {default_filter}")));
     }
     let (level, targets) = asked.as_deref().zip(filter.and_then(Result::ok)).unwrap_or_else(default);
     let (filter, subscriber) = subscriber(level, targets, output.lines(), io::stderr().is_terminal());
@@ -168,9 +172,9 @@ fn subscriber(
 ) -> (LogFilter, impl Subscriber + Send + Sync + use<>) {
     let (filter, selects) = LogFilter::new(level, targets);
     let layer = tracing_subscriber::fmt::layer()
-        .with_ansi(has_colours)
+        .with_ansi(false)
         .log_internal_errors(false)
-        .event_format(line_format::LineFormat)
+        .event_format(line_format::LineFormat { has_colours })
         .with_writer(LogWriter { lines, may_be_last: false });
     (filter, tracing_subscriber::registry().with(exceptions::WithExceptions(selects)).with(layer))
 }

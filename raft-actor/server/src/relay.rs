@@ -145,7 +145,7 @@ impl RestartQueue {
     fn count_drop(&self, reason: &str) {
         let total = self.slot.dropped_messages.fetch_add(1, Ordering::Relaxed) + 1;
         if total.is_power_of_two() {
-            tracing::warn!(
+            crate::log::warn!(
                 total,
                 "a message to node.recipient() was dropped, because {reason}. Only send reports that"
             );

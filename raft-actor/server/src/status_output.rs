@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use raft_actor::internal::log::OneLine;
 use raft_actor::{NodeId, Status, Term};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -25,7 +26,7 @@ impl StatusPrinter {
 
     /// Prints `object` if JSON output was selected, and `sentence` otherwise.
     pub(super) fn print(&self, sentence: &str, object: &Value) {
-        if self.json { self.out.push_line(object) } else { self.out.push_line(sentence) }
+        if self.json { self.out.push_line(object) } else { self.out.push_line(OneLine(sentence)) }
     }
 
     /// Prints a text for people. Programs that read JSON do not get it.

@@ -74,7 +74,7 @@ async fn run_task(node: &StartedNode, start: impl Fn() -> TaskFuture) -> Result<
         };
         failures += 1;
         if failures.is_power_of_two() {
-            tracing::warn!(node = %node.admin.status().node_id, %error, failures, "a task has failed {when}");
+            crate::log::warn!(node = %node.admin.status().node_id, %error, failures, "a task has failed {when}");
         }
         let serves_again = async {
             sleep(RESTART_PAUSE).await;

@@ -45,7 +45,7 @@ async fn send_receipt(delivery: Delivery<u64>) -> Result<(), Retry> {
 }
 
 async fn fail() -> &'static str {
-    std::panic::catch_unwind(|| panic!("a fault of the route")).expect_err("it panics");
+    std::panic::catch_unwind(|| panic!("a fault of the route\nand its key")).expect_err("it panics");
     "failed"
 }
 
@@ -94,6 +94,7 @@ fn node_passes_the_panics_that_it_survives_to_the_hook_only_on_request() {
         for part in ["handler", "query", "worker"] {
             expect(&format!("own hook: a fault of the {part}"), of_survived);
         }
+        expect(r"a fault of the route\nand its key", 1);
         // The default hook does not repeat the message.
         expect("a fault of the route", 1 + of_route);
     }

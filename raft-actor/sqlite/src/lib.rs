@@ -68,6 +68,8 @@ mod sql_text;
 mod statement;
 mod writer;
 
+use raft_actor::internal::log;
+
 pub use calls::Transaction;
 pub use errors::SqlError;
 pub use exchange::{export, import, import_migrated};

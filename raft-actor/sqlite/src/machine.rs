@@ -185,7 +185,7 @@ impl Sqlite {
 
     fn add_function(&mut self, name: &'static str, function: Arc<dyn Callable>) {
         if let Some(table) = function.hash_table() {
-            tracing::warn!(
+            crate::log::warn!(
                 "the function {name} takes {table}, whose order differs between members. If its writes or its result depend on that order, \
                  the members diverge. Another order is a changed rule, so add a function with another name that takes a BTreeMap or a \
                  BTreeSet, and tie it to a new migration; see docs/guide/DATABASES.md#adding-or-changing-a-function"

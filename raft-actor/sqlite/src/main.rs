@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raft_actor::internal::log::OneLine;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -71,8 +72,10 @@ fn main() -> ExitCode {
             writeln!(stdout(), "{}", serde_json::json!({ "file": file.to_string_lossy(), "bytes": bytes })),
             ExitCode::SUCCESS,
         ),
-        Ok(bytes) => (writeln!(stdout(), "wrote {} ({bytes} bytes). {next}", file.display()), ExitCode::SUCCESS),
-        Err(error) => (writeln!(stderr(), "raft-sqlite: {error}"), ExitCode::FAILURE),
+        Ok(bytes) => {
+            (writeln!(stdout(), "wrote {} ({bytes} bytes). {next}", OneLine(file.display())), ExitCode::SUCCESS)
+        }
+        Err(error) => (writeln!(stderr(), "raft-sqlite: {}", OneLine(error)), ExitCode::FAILURE),
     };
     code
 }

@@ -30,7 +30,7 @@ impl Misfit {
     /// Returns the text for the caller, and logs what that leaves out.
     pub(crate) fn report(self) -> String {
         if self.whole != self.public {
-            tracing::warn!("a row does not fit its type: {}", self.whole);
+            crate::log::warn!("a row does not fit its type: {}", self.whole);
         }
         self.public
     }

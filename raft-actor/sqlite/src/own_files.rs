@@ -65,10 +65,12 @@ impl Sqlite {
             let restored = self.write_files_again();
             let directory = self.directory.display();
             match restored {
-                Ok(()) => tracing::warn!("the database in {directory} was deleted while it ran, and was written again"),
+                Ok(()) => {
+                    crate::log::warn!("the database in {directory} was deleted while it ran, and was written again")
+                }
                 Err(error) => {
                     self.files.commits_until_attempt = COMMITS_PER_ATTEMPT;
-                    tracing::error!(%error,
+                    crate::log::error!(%error,
                         "the database in {directory} was deleted while it ran, and cannot be written again. Stop this node, move that \
                          directory away, and start the node again. It then builds the database from its snapshot and its log");
                 }

@@ -144,7 +144,7 @@ impl Sqlite {
             let Failure::Refused(refusal) = Failure::from(failure) else {
                 return Err(io::Error::other(format!("SQLite cannot read the schema in {}", self.directory.display())));
             };
-            tracing::error!("PRAGMA case_sensitive_like of the schema has no effect, because {refusal}");
+            crate::log::error!("PRAGMA case_sensitive_like of the schema has no effect, because {refusal}");
             flags.retain(|flag| !flag.contains("like"));
         }
         Ok(flags)
@@ -222,9 +222,9 @@ impl Sqlite {
             );
             return Err(io::Error::new(ErrorKind::Unsupported, reason));
         }
-        (applied + 1..=end).for_each(|number| tracing::info!("migration {number} is applied"));
+        (applied + 1..=end).for_each(|number| crate::log::info!("migration {number} is applied"));
         if let Some(refusal) = &refusal {
-            tracing::error!(
+            crate::log::error!(
                 "{refusal}. It has changed nothing. Correct the script or the rows; the next leader tries again"
             );
         }

@@ -118,7 +118,7 @@ impl Sqlite {
             }
         };
         if let Err(error) = shrink() {
-            tracing::warn!(%error, "the database cannot give its unused space back to the disk");
+            crate::log::warn!(%error, "the database cannot give its unused space back to the disk");
         }
     }
 

@@ -86,7 +86,7 @@ impl<A, T, E> Function<A, T, E> {
     {
         let arguments = nest(arguments);
         if let Err(error) = &arguments {
-            tracing::warn!(function = self.name, %error, "a call will be refused because of its arguments");
+            crate::log::warn!(function = self.name, %error, "a call will be refused because of its arguments");
         }
         FunctionCall { statement: Statement::call(self.name, arguments, self.frees_space), result: PhantomData }
     }

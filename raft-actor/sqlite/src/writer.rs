@@ -422,7 +422,7 @@ impl Writer {
             log.set_len(bytes.min(log.metadata()?.len()))
         };
         if let Err(error) = committed_bytes.map_err(std::io::Error::other).and_then(cut) {
-            tracing::warn!(%error, "the space of a failed transaction cannot be freed");
+            crate::log::warn!(%error, "the space of a failed transaction cannot be freed");
         }
     }
 

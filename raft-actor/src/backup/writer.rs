@@ -188,7 +188,7 @@ impl Drop for BackupWriter {
         if !self.is_complete
             && let Err(error) = self.disk.remove(&self.partial)
         {
-            tracing::warn!(path = %self.partial.display(), %error, "an incomplete backup is left; it can be removed");
+            crate::log::warn!(path = %self.partial.display(), %error, "an incomplete backup is left; it can be removed");
         }
     }
 }

@@ -130,7 +130,9 @@ async fn run(guard: GatheringGuard) {
     let nodes = Arc::clone(&guard.nodes);
     match start_watchdog(Arc::clone(&nodes)) {
         Ok(watchdog) => GATHERING.set(Gathering::On(Gatherer { task, runtime: current_runtime(), nodes, watchdog })),
-        Err(error) => tracing::warn!(%error, "each request wakes its node at once, because no thread could be started"),
+        Err(error) => {
+            crate::log::warn!(%error, "each request wakes its node at once, because no thread could be started")
+        }
     }
     poll_fn(|_| {
         guard.nodes.wake();

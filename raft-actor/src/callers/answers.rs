@@ -66,7 +66,7 @@ impl AnswerSink {
             CallersOfSlots::Remote(page) => match decode(&page.request(segment.start)?) {
                 Ok(input) => Some(input),
                 Err(error) => {
-                    tracing::debug!(%error, "a forwarded query cannot be decoded");
+                    crate::log::debug!(%error, "a forwarded query cannot be decoded");
                     page.fail(segment.start, segment.start + 1, ForwardError::BadRequest);
                     None
                 }
@@ -135,7 +135,7 @@ impl AnswerSink {
             CallersOfSlots::Local(_) => segment.fail_one(segment.start, &Failure::Unknown),
             CallersOfSlots::Remote(_) => {
                 let answer = answer.unwrap_or_else(|error| {
-                    tracing::warn!(%error, "an answer cannot be encoded");
+                    crate::log::warn!(%error, "an answer cannot be encoded");
                     super::UNSENDABLE_ANSWER
                 });
                 self.remote_bytes += answer.len();

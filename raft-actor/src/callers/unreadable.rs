@@ -21,7 +21,7 @@ pub(super) fn failure_of(answer: &[u8], error: &rmp_serde::decode::Error) -> Fai
     } else {
         advise_on_decoder_error(&error.to_string())
     };
-    tracing::warn!("this node cannot read an answer of the leader: {reason}");
+    crate::log::warn!("this node cannot read an answer of the leader: {reason}");
     Failure::Unreadable { reason: reason.into() }
 }
 

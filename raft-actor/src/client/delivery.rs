@@ -153,7 +153,7 @@ impl Deliverer {
             }
             Either::Right(((), loops)) => drop(loops.await?),
         }
-        tracing::warn!(
+        crate::log::warn!(
             outbox = self.name,
             "the worker has stopped, so this delivery ends. If it has panicked, start a new one and deliver again, or use \
              deliver_to, which survives panics"
@@ -172,7 +172,7 @@ impl Deliverer {
     fn begin_pause(&self, running: &Running) {
         let Some(duration) = running.delivery.retry.pause() else { return };
         if !self.options.pause.is_on() {
-            tracing::info!(id = %running.name, ?duration, "this worker pauses, as an attempt has asked");
+            crate::log::info!(id = %running.name, ?duration, "this worker pauses, as an attempt has asked");
         }
         // The receiver lives as long as the loops.
         let _ = self.pauses.send((self.options.pause.begin(), duration.min(WAIT_LIMITS.1)));
@@ -254,7 +254,7 @@ impl Deliverer {
                 return Err(failed);
             }
             if failures.is_power_of_two() {
-                tracing::warn!(
+                crate::log::warn!(
                     outbox = self.name,
                     error = %failed.error,
                     failures,
@@ -278,7 +278,7 @@ impl Deliverer {
             Ok(claimed) => return claimed,
             Err(failed) => failed,
         };
-        tracing::warn!(
+        crate::log::warn!(
             outbox = self.name,
             error = %failed.error,
             "cannot claim or finish a message of the outbox; trying again"
@@ -308,12 +308,12 @@ impl Deliverer {
         let (answer, cancel) = abortable(attempt);
         attempts.claimed.push(((delivery.id, delivery.attempt), cancel));
         if delivery.origin == 0 && !std::mem::replace(&mut attempts.has_warned_of_short_id, true) {
-            tracing::warn!(id = %name,
+            crate::log::warn!(id = %name,
                 "another cluster may have a job with this id. New ids are unique once all members have run without an old build or a \
                  limit on the version of commands");
         }
         if failures > 1 && failures.is_power_of_two() {
-            tracing::warn!(id = %name, failures,
+            crate::log::warn!(id = %name, failures,
                 "a job keeps failing. Repair its receiver, let the worker give up on it, or remove it with {remedy}");
         }
         Some(Running { delivery, name, job, answer })
@@ -338,7 +338,7 @@ impl Deliverer {
             }
             () = self.hold_claim((id, attempt)) => self.is_worker_silent.store(true, Ordering::Relaxed),
             () = self.host.workers().until_grace_is_over() => {
-                tracing::warn!(
+                crate::log::warn!(
                     id = %running.name,
                     attempt,
                     "this node stops before a job has ended, so another worker repeats it"
@@ -346,7 +346,7 @@ impl Deliverer {
                 return Some(FinishedAttempt { id, attempt, retry_ms: Some(0) });
             }
         }
-        tracing::warn!(id = %running.name, attempt, limit = ?self.options.renews_up_to.max(claim),
+        crate::log::warn!(id = %running.name, attempt, limit = ?self.options.renews_up_to.max(claim),
             "the worker has not answered within its time limit, so this attempt counts as failed. If the work needs more time, \
              raise DeliveryOptions::renew_up_to. If it waits for a limit of its own, use host_concurrency instead");
         self.mark_overdue((id, attempt));
@@ -381,7 +381,7 @@ impl Deliverer {
             biased;
             answer = contain_panic_in_future(&mut running.answer) => match answer {
                 Ok(answer) => answer.ok().map(|answer| answer.unwrap_or_else(|| {
-                    tracing::error!(
+                    crate::log::error!(
                         id = %running.name,
                         attempt,
                         "the worker has panicked or stopped; this attempt has failed"
@@ -390,7 +390,7 @@ impl Deliverer {
                 })),
                 Err(panic) => {
                     let panic = panic_message(&*panic);
-                    tracing::error!(
+                    crate::log::error!(
                         id = %running.name,
                         attempt,
                         panic,

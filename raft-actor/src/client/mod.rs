@@ -482,7 +482,7 @@ impl RequestError for ReadError {
 
     fn unreadable_answer(reason: &str) -> Self {
         let reason = crate::callers::advise_on_decoder_error(reason);
-        tracing::warn!("this node cannot read an answer: {reason}");
+        crate::log::warn!("this node cannot read an answer: {reason}");
         Self::UnreadableAnswer { reason: reason.into() }
     }
 }

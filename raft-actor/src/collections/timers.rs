@@ -81,7 +81,7 @@ impl<K: Ord + Clone> Timers<K> {
         let is_overdue = |deadline| ctx.time().saturating_sub(deadline) > OVERDUE;
         if !self.has_warned && self.next_deadline().is_some_and(is_overdue) {
             self.has_warned = true;
-            tracing::warn!(
+            crate::log::warn!(
                 key = std::any::type_name::<K>(),
                 "a timer is long overdue. Unless the leader was overloaded or short of space, nothing delivers these timers: \
                  list their field under `timers` in replicated_actor!, with #[since(VERSION)] and a new version of commands, \

@@ -320,7 +320,7 @@ impl<S: StateMachine> MessageResponse<Gateway<S>, Write<S>> for QueuedWrite<S> {
         match contain_panic(push) {
             Ok(Ok(_)) => {}
             Ok(Err(refused)) => refuse(refused.waiter, refused.error),
-            Err(_) => tracing::error!("a command panicked while it was encoded"),
+            Err(_) => crate::log::error!("a command panicked while it was encoded"),
         }
     }
 }

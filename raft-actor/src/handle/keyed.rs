@@ -139,7 +139,7 @@ impl<S: StateMachine> KeyedHandle<S> {
         match hash {
             Ok(_) => Ok(framed.into_boxed_slice().into()),
             Err(error) => {
-                tracing::warn!(%error, "a command with an idempotency key was refused: it cannot be hashed");
+                crate::log::warn!(%error, "a command with an idempotency key was refused: it cannot be hashed");
                 Err(WriteError::BadRequest { reason: Some("the log of this node has the error".into()) })
             }
         }

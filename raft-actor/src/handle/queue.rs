@@ -266,7 +266,7 @@ impl<S: StateMachine> RequestQueue<S> {
         // If a committed command could not be decoded, no member could apply anything after it. So `encode_command`
         // also checks that the command can be decoded.
         if let Err(error) = encode_command(command, out) {
-            tracing::warn!(%error, "a command was refused: it cannot be encoded and decoded again");
+            crate::log::warn!(%error, "a command was refused: it cannot be encoded and decoded again");
             return Err(Failure::NotEncodable { reason: error.for_callers().into() });
         }
         let bytes = (out.len() - begin) as u64;

@@ -49,7 +49,7 @@ impl<S: StateMachine> FromRequest for RaftHandle<S> {
             .or_else(|| request.app_data::<web::Data<Self>>().map(web::Data::get_ref))
             .map(|handle| handle.for_request(request.extensions().contains::<NeedsWriteOnce>()));
         ready(handle.ok_or_else(|| {
-            tracing::error!(
+            crate::log::error!(
                 path = request.path(),
                 state = std::any::type_name::<S>(),
                 "no RaftHandle of this type. If it is the root actor, call App::app_data with a clone of its handle. \

@@ -192,7 +192,7 @@ impl Handler<GroupStopped> for HostActor {
             // The sender never sends anything. So `changed` only returns when the sender is dropped together with the
             // state machine.
             if !wait_for_exit(machine.changed(), &clock).await {
-                tracing::error!(%group, "the state machine of a stopped group does not end; it is left behind");
+                crate::log::error!(%group, "the state machine of a stopped group does not end; it is left behind");
             }
         };
         self.liveness.record_group_stopped(group, self.resources.clock.now());
@@ -283,13 +283,15 @@ impl HostActor {
         let outbound = self.outbound.take();
         let parts_gone = async move {
             if !wait_for_exit(groups.wait_until_prepared(), &clock).await {
-                tracing::error!("a group that is being opened does not become ready; its state machine is left behind");
+                crate::log::error!(
+                    "a group that is being opened does not become ready; its state machine is left behind"
+                );
             }
             // Wait for the reply, whether the log's actor runs on this thread or on another. An actor skips a request
             // whose sender no longer waits, and if its thread is stopped too early, it never reads the request. An
             // error means that the log's actor has already stopped, after logging the reason.
             if !wait_for_exit(storage.send(CloseLog), &clock).await {
-                tracing::error!("the log does not close, because its disk does not answer; it is left unsealed");
+                crate::log::error!("the log does not close, because its disk does not answer; it is left unsealed");
             }
             for _ in 0..TURNS_MAX {
                 if outbound.as_ref().is_none_or(|outbound| Rc::strong_count(outbound) == 1) {
@@ -326,7 +328,7 @@ impl Drop for HostActor {
             return take_down();
         }
         if let Err(error) = crate::tasks::spawn_detached("raft-undertaker", Box::new(take_down)) {
-            tracing::error!(%error, "no thread to take the host down with; its threads end by themselves");
+            crate::log::error!(%error, "no thread to take the host down with; its threads end by themselves");
         }
     }
 }

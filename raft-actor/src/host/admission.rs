@@ -159,7 +159,7 @@ impl AdmissionState {
         let stored: Result<(), LogError> =
             directory.as_mut().map_or(Ok(()), |file| file.store_with_origin(identity, origin));
         let node = identity.node;
-        stored.inspect_err(|error| tracing::error!(%error, %node, "this node cannot {cannot}")).is_ok()
+        stored.inspect_err(|error| crate::log::error!(%error, %node, "this node cannot {cannot}")).is_ok()
     }
 }
 
@@ -383,7 +383,7 @@ impl AdmissionGate {
             directories.get(&own).filter(|disk| changed.voters.contains(&own) && **disk != self.hello.directory)
         {
             state.note_earlier_disk();
-            tracing::warn!(node = %own, %group, %directory, ours = %self.hello.directory,
+            crate::log::warn!(node = %own, %group, %directory, ours = %self.hello.directory,
                 "this node once got its vote with another directory, which was wiped or replaced. If it was removed \
                  from the cluster and added again since, it gets its vote back when it has caught up; if not, do so \
                  now: until then it neither votes nor counts");

@@ -78,7 +78,7 @@ pub(super) fn assemble(
 
     crate::state_machine::supervision::warn_if_panics_abort(builder.panics_abort);
     if builder.member.pauses_jobs {
-        tracing::warn!(%node, "this node runs no jobs, because of its option pause_jobs");
+        crate::log::warn!(%node, "this node runs no jobs, because of its option pause_jobs");
     }
     let message_bytes_max = transport.message_bytes_max();
     let defaults = GroupDefaults { member: builder.member, message_bytes_max, seed };
@@ -138,7 +138,7 @@ pub(super) fn assemble(
 fn warn_if_not_told_to_found(builder: &HostBuilder, opened: &HostStorage) {
     let waits = opened.founders.is_empty() && opened.origin.founding == Founding::Pending;
     if waits && !builder.join && builder.program_name.is_none() {
-        tracing::warn!(node = %opened.home.node,
+        crate::log::warn!(node = %opened.home.node,
             "this node has no data, and waits. If its cluster exists, check its directory, or add it through a member. Only if the \
              cluster is new, start its first members once with HostBuilder::found");
     }

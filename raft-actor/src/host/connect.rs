@@ -39,7 +39,7 @@ impl HostActor {
             }
         }
         if !listens_for.is_zero() {
-            tracing::info!(%node, "founds a new cluster alone, unless a member of an existing one connects within {listens_for:?}");
+            crate::log::info!(%node, "founds a new cluster alone, unless a member of an existing one connects within {listens_for:?}");
             let inbound = Arc::downgrade(&self.inbound);
             let clock = self.resources.clock.clone();
             actix_rt::spawn(async move {
@@ -52,7 +52,7 @@ impl HostActor {
         }
         let waiting_for = gate.waiting_for();
         if !waiting_for.is_empty() {
-            tracing::info!(%node, ?waiting_for, "a new cluster begins when all its first members have met; waiting for these");
+            crate::log::info!(%node, ?waiting_for, "a new cluster begins when all its first members have met; waiting for these");
         }
         self.group_threads.set_transport(&outbound);
         self.outbound = Some(outbound);

@@ -144,7 +144,7 @@ impl HostExtension {
     pub(super) fn receive_released_form(&self, sender: NodeId, marked: GroupId, body: Body, credit: FlowControlCredit) {
         match released_forms::decode_for_client(marked, body) {
             Some((group, message)) => self.receive(sender, group, message, credit),
-            None => tracing::debug!(%sender, "dropped a message that no client sends"),
+            None => crate::log::debug!(%sender, "dropped a message that no client sends"),
         }
     }
 

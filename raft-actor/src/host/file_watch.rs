@@ -111,8 +111,8 @@ impl FileWatch {
         if self.checks.end(lost.clone()) != lost {
             let node = self.directory.inbound.gate.hello().node;
             match lost.describe() {
-                Some(loss) => tracing::warn!(%node, "do not stop this node now: {loss}"),
-                None => tracing::info!(%node, "this node has all files again that its next start needs"),
+                Some(loss) => crate::log::warn!(%node, "do not stop this node now: {loss}"),
+                None => crate::log::info!(%node, "this node has all files again that its next start needs"),
             }
         }
         Some(self)
@@ -132,12 +132,12 @@ impl FileWatch {
 impl WatchedDirectory {
     fn restore(&self, stores: &[SnapshotStore], of_program: &[ProgramFile]) {
         if let Err(error) = self.inbound.gate.restore_lost_files(of_program) {
-            tracing::error!(%error, "this node cannot write a lost file again");
+            crate::log::error!(%error, "this node cannot write a lost file again");
         }
         // One line is enough, because the snapshots of all groups usually fail for the same reason.
         let errors = Vec::from_iter(stores.iter().filter_map(|store| store.restore_lost_file().err()));
         if let Some(error) = errors.first() {
-            tracing::error!(%error, groups = errors.len(), "this node cannot write a lost snapshot again");
+            crate::log::error!(%error, groups = errors.len(), "this node cannot write a lost snapshot again");
         }
     }
 

@@ -424,7 +424,7 @@ impl HostActor {
         }
         ctx.spawn(run_on_new_thread("raft-destroy", remove).into_actor(self).map(move |removed, host, _| {
             if let Err(error) = removed {
-                tracing::warn!(%group, %error, "snapshots of a destroyed group may be left");
+                crate::log::warn!(%group, %error, "snapshots of a destroyed group may be left");
             }
             forget(host);
         }));
@@ -438,11 +438,11 @@ fn machine_facts(machine: &MachineToStart) -> MachineFacts {
 
 fn warn_of_unsupervised_handlers(node: NodeId, group: GroupId, gaps: SupervisionGaps) {
     if gaps.cannot_rehearse {
-        tracing::warn!(%node, %group,
+        crate::log::warn!(%node, %group,
             "this state is on disk or has no Snapshot::fork, so its commands cannot be rehearsed, and a panic in apply ends the service");
     }
     if gaps.cannot_begin {
-        tracing::warn!(%node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
+        crate::log::warn!(%node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
             "this node limits the version of commands, so its group cannot begin supervision. While the status shows a revision \
              below 5, one panic in a handler halts all members. Lift the limit when you no longer need a rollback");
     }
@@ -450,7 +450,7 @@ fn warn_of_unsupervised_handlers(node: NodeId, group: GroupId, gaps: Supervision
 
 fn warn_of_unsupervised_functions(node: NodeId, group: GroupId, gaps: SupervisionGaps) {
     if gaps.cannot_undo {
-        tracing::warn!(%node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
+        crate::log::warn!(%node, %group, remedy = crate::remedy::Remedy::LiftVersionLimit.logged(),
             "this node limits the version of commands, so its group cannot rise to revision 6, and one panic in a function stops \
              all members. Lift the limit when you no longer need a rollback");
     }

@@ -82,7 +82,7 @@ impl RefusalLogThrottles {
 /// Logs a message at the given level if its limit allows that. Otherwise logs it at debug level.
 macro_rules! log_limited {
     ($level:ident, $host:expr, $limit:expr, $($what:tt)+) => {
-        if $limit.may_log($host.clock.now()) { tracing::$level!($($what)+) } else { tracing::debug!($($what)+) }
+        if $limit.may_log($host.clock.now()) { crate::log::$level!($($what)+) } else { crate::log::debug!($($what)+) }
     };
 }
 
@@ -256,7 +256,7 @@ impl HostInbound {
         } else if *message == Carried::Pong {
             self.joining_hosts.record_pong(from, credit.sender_disk.unwrap_or(directory), directory);
         } else if credit.sender_disk.is_some_and(|disk| disk != directory) {
-            tracing::debug!(%from, "dropped a message of a process that another one has displaced");
+            crate::log::debug!(%from, "dropped a message of a process that another one has displaced");
         } else if let Carried::Purge(message) = message {
             self.send_to_host(PurgeEvent::Received(from, (**message).clone()));
         } else {
@@ -321,7 +321,7 @@ impl HostInbound {
         self.conflicts.record_verdict(hello, credentials, &verdict, || (self.gate.hello(), self.gate.credentials()));
         if verdict.is_ok() {
             if credentials.executable.is_none() && !self.executables.has_connected(hello.node) {
-                tracing::warn!(node = %self.gate.hello().node, from = %hello.node,
+                crate::log::warn!(node = %self.gate.hello().node, from = %hello.node,
                     "another node names no executable. Either it cannot read that file, or it runs raft-actor 0.1.4 or earlier. In \
                      the latter case, leaders may change again and again until you have upgraded it");
             }
@@ -404,7 +404,7 @@ impl Inbound for HostInbound {
 
     fn deliver(&self, envelope: Envelope, credit: FlowControlCredit) {
         if !self.accepts(&envelope) {
-            tracing::debug!(from = %envelope.from, "dropped a message of another incarnation of the cluster");
+            crate::log::debug!(from = %envelope.from, "dropped a message of another incarnation of the cluster");
             return;
         }
         if let Body::Pulse(pulse) = envelope.body {
@@ -418,7 +418,7 @@ impl Inbound for HostInbound {
             return extension.receive_released_form(from, group, envelope.body, credit);
         }
         let Some(message) = PeerMessage::decode(envelope.body) else {
-            return tracing::debug!(%group, %from, "dropped a message that is malformed or unknown");
+            return crate::log::debug!(%group, %from, "dropped a message that is malformed or unknown");
         };
         if let PeerMessage::Carried(message @ (Carried::ClientRequest(_) | Carried::ClientReply(_))) = message {
             return self.extension().map_or((), |extension| extension.receive(from, group, message, credit));
@@ -436,7 +436,7 @@ impl Inbound for HostInbound {
             return self.send_to_host(SendToHost { to: from, group: Some(group), message: Carried::NoSuchGroup });
         }
         if self.groups.with(&group, |member| member.do_send(PeerMessageReceived { from, message, credit })).is_none() {
-            tracing::debug!(%group, %from, "message for an unknown group");
+            crate::log::debug!(%group, %from, "message for an unknown group");
         }
     }
 

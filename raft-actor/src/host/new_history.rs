@@ -81,13 +81,13 @@ impl OpenedGroup {
             Ok(_) => {}
             // Another attempt would fail too, and the data would be out of reach.
             Err(error @ SnapshotError::Machine { .. }) if loaded.covered.position == configured_at => {
-                tracing::error!(%error, "the recovered state cannot be saved, so the indexes of lost entries are used again; \
+                crate::log::error!(%error, "the recovered state cannot be saved, so the indexes of lost entries are used again; \
                     consumers of feeds have to read the state again, and new messages may get ids that were used");
                 return Ok((self, loaded));
             }
             Err(error) => return Err(error.into()),
         }
-        tracing::info!(group = %owner.group, %above, "the recovered group continues above all indexes that it has used");
+        crate::log::info!(group = %owner.group, %above, "the recovered group continues above all indexes that it has used");
         loaded.covered = covered;
         loaded.sessions.gaps = sessions.gaps;
         loaded.stored = None;

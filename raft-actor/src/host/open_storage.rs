@@ -151,7 +151,7 @@ fn leave_founding(identity: &mut Identity, origin: &mut DiskOrigin, directory: O
             *identity = blank;
             *origin = pending;
         }
-        Err(error) => tracing::warn!(%error, "this node can only join the cluster that it has heard before"),
+        Err(error) => crate::log::warn!(%error, "this node can only join the cluster that it has heard before"),
     }
 }
 
@@ -321,7 +321,7 @@ impl StorageLocation {
         for name in names {
             let file = path.join(name);
             if let Err(error) = self.disk.remove(&file) {
-                tracing::warn!(file = %file.display(), %error, "cannot remove a snapshot of a destroyed group");
+                crate::log::warn!(file = %file.display(), %error, "cannot remove a snapshot of a destroyed group");
             }
         }
     }

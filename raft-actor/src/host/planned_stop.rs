@@ -54,7 +54,7 @@ impl HostActor {
         stop: super::actor::HostTask,
         ctx: &mut Context<Self>,
     ) {
-        tracing::info!(node = %self.resources.node, "this node hands over, and stops when its workers have finished their jobs");
+        crate::log::info!(node = %self.resources.node, "this node hands over, and stops when its workers have finished their jobs");
         for member in &members {
             member.node.workers.mark_stopping();
             member.node.requests.do_send(DirectRequest::AnnounceStop);

@@ -73,7 +73,7 @@ fn check_repairable(
     if !is_configured_in_log && is_configured_in_snapshot(damage) {
         return Err(StartError::NobodyToRepair { path: home.path.clone().unwrap_or_default(), node: home.node });
     }
-    tracing::warn!(
+    crate::log::warn!(
         "what is left of the log is from a time when this node was the only voter; it waits for the voters that were \
          added since. Only if there are none: restore a backup (raftctl restore), or keep what is left (raftctl recover)"
     );
@@ -86,7 +86,7 @@ fn reset_log_to_snapshot(
     group: GroupId,
     to: LogPosition,
 ) -> Result<RecoveredGroup, StartError> {
-    tracing::info!(%group, %to, "the log is reset to the snapshot that was installed last");
+    crate::log::info!(%group, %to, "the log is reset to the snapshot that was installed last");
     storage.write(&[GroupWrite { group, hard_state: None, log: Some(LogWrite::Reset { to }) }])?;
     storage.sync()?;
     Ok(storage.recover(group)?)
@@ -119,7 +119,7 @@ impl OpenedGroup {
         if covered.position.index <= newest || recovered.log.contains(covered.position) {
             return Ok(false);
         }
-        tracing::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
+        crate::log::info!(position = %covered.position, "the state machine holds what the damaged log has lost");
         if let Some(disk) = machine.on_disk() {
             disk_commits::sync(disk)?;
         }

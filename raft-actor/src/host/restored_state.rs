@@ -36,7 +36,7 @@ impl OpenedGroup {
         let LogPosition { term, index } = snapshot.meta().position;
         let covered = SnapshotMeta { position: LogPosition::new(term, index.next()), ..snapshot.meta().clone() };
         self.machine.save(&self.snapshots, covered, &sessions)?;
-        tracing::info!("this node has migrated its state from schema {stored} to schema {}", own.number);
+        crate::log::info!("this node has migrated its state from schema {stored} to schema {}", own.number);
         Ok(true)
     }
 }

@@ -54,7 +54,7 @@ impl NodeThread {
             // Sending fails only if the spawning thread has ended.
             let _ = started.send((Arbiter::current(), System::current()));
             if let Err(error) = runner.run() {
-                tracing::error!(%error, "a node thread ended with an error");
+                crate::log::error!(%error, "a node thread ended with an error");
             }
         })?;
         let (arbiter, system) =
@@ -138,7 +138,7 @@ fn wait_for(join: Box<dyn FnOnce() + Send>) {
         let _ = done.send(());
     });
     if has_ended.recv_timeout(JOIN_MAX).is_err() {
-        tracing::error!("a thread of this host does not end; it is left behind");
+        crate::log::error!("a thread of this host does not end; it is left behind");
     }
 }
 

@@ -71,6 +71,11 @@ pub mod local_secret {
     pub use crate::local_secret::*;
 }
 
+/// The macros that log users' text on one line.
+pub mod log {
+    pub use crate::log::*;
+}
+
 /// Shows each step of a node's core to the simulator's checks.
 pub mod observer {
     pub use crate::observer::*;

@@ -27,7 +27,7 @@ pub fn nest<T: Serialize + DeserializeOwned + Send>(mut value: T) -> Result<Byte
 pub fn encode_in_handler<T: Serialize + DeserializeOwned + Send>(value: T) -> Result<Bytes, BadCommand> {
     let encoded = encoding::write_to_exact_buffer(|out| match encoding::encode_command(value, out) {
         Err(CommandError::Unwritten(field)) if !is_rehearsing_new_entries() => {
-            tracing::error!(%field, "a handler has passed on a value without one of its fields. A supervised program refuses such a call");
+            crate::log::error!(%field, "a handler has passed on a value without one of its fields. A supervised program refuses such a call");
             Ok(())
         }
         outcome => outcome,

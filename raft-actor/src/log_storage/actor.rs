@@ -254,7 +254,7 @@ impl LogStorageActor {
     }
 
     fn fail(&mut self, error: LogError, ctx: &mut Context<Self>) {
-        tracing::error!(%error, remedy = error.remedy().map(Remedy::logged), "the log stops");
+        crate::log::error!(%error, remedy = error.remedy().map(Remedy::logged), "the log stops");
         self.notify_nodes(Some(Arc::new(error)));
         ctx.stop();
     }
@@ -378,7 +378,7 @@ impl Handler<CloseLog> for LogStorageActor {
             Ok(()) => {
                 let closed = self.storage.lock().close();
                 if let Err(error) = closed {
-                    tracing::warn!(%error, "the log is not sealed; all that was acknowledged is in it");
+                    crate::log::warn!(%error, "the log is not sealed; all that was acknowledged is in it");
                 }
             }
             Err(error) => self.fail(error, ctx),

@@ -159,7 +159,7 @@ impl DataDirectory {
             [bytes, 2 * bytes + IDENTITY_GROWTH_BYTES].into_iter().try_for_each(|bytes| file.allocate(bytes))
         });
         if let Err(error) = reserved {
-            tracing::debug!(%error, "not all space for the next identity is reserved");
+            crate::log::debug!(%error, "not all space for the next identity is reserved");
         }
     }
 

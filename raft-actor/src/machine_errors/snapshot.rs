@@ -100,6 +100,6 @@ pub(crate) fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Err
 /// Removes a file that is not needed any more. If that fails, the next start removes it.
 pub(crate) fn remove_obsolete_file(disk: &dyn Disk, path: &Path) {
     if let Err(error) = disk.remove(path) {
-        tracing::debug!(path = %path.display(), %error, "a file that nobody needs stays until the next start");
+        crate::log::debug!(path = %path.display(), %error, "a file that nobody needs stays until the next start");
     }
 }

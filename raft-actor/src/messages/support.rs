@@ -60,9 +60,9 @@ pub mod kinds_of_results {
 pub fn log_error_of_timer(message: &str, has_warned: &AtomicBool) {
     // A rehearsal logs nothing, so it must not use up the warning.
     if is_rehearsing() || has_warned.swap(true, Ordering::Relaxed) {
-        tracing::debug!("the handler of the timer {message} has returned an error");
+        crate::log::debug!("the handler of the timer {message} has returned an error");
     } else {
-        tracing::warn!(
+        crate::log::warn!(
             "the handler of the timer {message} has returned an error. No caller gets it, and the timer does not fire again. If the \
              work must be repeated, let the handler set the timer again. Further such errors are logged at the level debug"
         );

@@ -272,7 +272,7 @@ impl StateChecks {
                 let cost = self.own.as_ref().and_then(|own| own.steady_cost()).unwrap_or_default();
                 self.due_at = self.due_at.min(at.max(cx.now.after(cost * PAUSE_FACTOR)));
             }
-            Step::Warn => tracing::warn!(node = %cx.node(), group = %cx.group(), digests = ?result.digests,
+            Step::Warn => crate::log::warn!(node = %cx.node(), group = %cx.group(), digests = ?result.digests,
                 "the members run different executables, and their digests keep differing, so no check can tell whether their states have \
                  diverged. Finish the upgrade, or build the program once and copy that file to all nodes. Then run raftctl check"),
         }
@@ -285,7 +285,7 @@ impl StateChecks {
                 .on_check_ended(check.is_judged, check.digests.values().any(|digest| *digest == MemberDigest::Missing));
             let is_new_difference = !result.diverged.is_subset(&self.diverged);
             if is_new_difference && let Some(advice) = &result.advice {
-                tracing::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
+                crate::log::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
             }
             let own = result.digests.get(&cx.node());
             let equal = result.digests.iter().filter(|(_, digest)| Some(*digest) == own);

@@ -183,12 +183,12 @@ impl StatusPublisher {
         let id = cx.node();
         let group = cx.group();
         // Without a leader, the field is left out.
-        tracing::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
+        crate::log::info!(node = %id, %group, %term, ?role, leader = leader.map(NodeId::get), "role");
         if let Some(led) = std::mem::replace(&mut self.led_term, (role == Role::Leader).then_some(term)) {
             self.log_step_down(cx, led == term);
         }
         if role != Role::Leader && cx.raft.is_storage_stuck() {
-            tracing::warn!(node = %id, %group,
+            crate::log::warn!(node = %id, %group,
                 "the disk has not confirmed a write for too long: until it does, this node neither leads nor votes");
         }
         match role {
@@ -204,9 +204,9 @@ impl StatusPublisher {
         let node = cx.node();
         let group = cx.group();
         let reason = if !is_own_decision {
-            return tracing::info!(%node, %group, "this leader steps down, because another member has begun a later term");
+            return crate::log::info!(%node, %group, "this leader steps down, because another member has begun a later term");
         } else if cx.raft.role() == Role::Learner {
-            return tracing::info!(%node, %group, "this leader steps down, because it is no voter any more");
+            return crate::log::info!(%node, %group, "this leader steps down, because it is no voter any more");
         } else if !cx.raft.can_apply() {
             "its state machine cannot apply the log"
         } else if cx.raft.is_storage_stuck() {
@@ -216,12 +216,12 @@ impl StatusPublisher {
              for example because of a wrong MTU. This node now lets the others lead for a while"
         } else if cx.condition.stop.is_shutting_down() {
             // This is no fault if the whole cluster stops.
-            return tracing::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
+            return crate::log::info!(%node, %group, "this leader steps down, because it shuts down and too few voters answer");
         } else {
             "too few voters have answered it within an election timeout. Check the network, and whether the nodes run and get processor time"
         };
         let slow: String = self.slow.iter().map(|slow| format!("; {slow}")).collect();
-        tracing::warn!(%node, %group, "this leader steps down, because {reason}{slow}");
+        crate::log::warn!(%node, %group, "this leader steps down, because {reason}{slow}");
     }
 
     /// Notes that the core has taken a step. Logs a warning if that has shown that a member has lost entries.
@@ -229,7 +229,7 @@ impl StatusPublisher {
         self.has_changed = true;
         let Some(loss) = cx.raft.latest_loss().filter(|loss| loss.number > self.losses_reported) else { return };
         self.losses_reported = loss.number;
-        tracing::warn!(node = %cx.node(), group = %cx.group(), peer = %loss.member,
+        crate::log::warn!(node = %cx.node(), group = %cx.group(), peer = %loss.member,
             acknowledged = %loss.acknowledged, holds = %loss.holds,
             "node {} has lost entries of its log: it had acknowledged entry {} and now holds {} at most. This leader sends \
              them again; until that is done, node {} neither votes nor counts. Check its disk, and that nothing puts back \

@@ -244,7 +244,7 @@ impl CommandVersions {
         let peer = self.others.iter().find(|(_, peer)| holds(peer)).map(|(member, _)| *member);
         if let Some(member) = peer.or((self.own.revision < needed).then_some(node)) {
             self.has_reported_hold = true;
-            tracing::info!(%node, %group, %member,
+            crate::log::info!(%node, %group, %member,
                 "the group keeps the rules of an earlier version of raft-actor, because node {member} runs that \
                  version or limits the version of commands");
         }
@@ -262,7 +262,7 @@ impl CommandVersions {
         let awaited = Vec::from_iter(others.filter(|id| !lists_it(id)));
         if awaited != self.awaited && !awaited.is_empty() {
             let members = Vec::from_iter(awaited.iter().map(|id| format!("node {id}"))).join(" and ");
-            tracing::info!(%node, %group,
+            crate::log::info!(%node, %group,
                 "migration {} waits for {members}: each member has to run, list it, and have no lower limit for the version of commands",
                 present + 1);
         }
@@ -285,7 +285,7 @@ impl CommandVersions {
         let (node, group) = self.member;
         let Versions { commands: version, revision } = in_use;
         if version > self.in_use.commands {
-            tracing::info!(%node, %group, version,
+            crate::log::info!(%node, %group, version,
                 "all members understand version {version} of the commands, and the group uses it from now on");
         }
         if revision > self.in_use.revision {
@@ -296,7 +296,7 @@ impl CommandVersions {
             self.must_check |= self.founding == Founding::Begun;
             let rules =
                 if revision == revision::TIMERS_AND_OUTBOXES { "timers and outboxes" } else { "the library's rules" };
-            tracing::info!(%node, %group, revision,
+            crate::log::info!(%node, %group, revision,
                 "all members understand revision {revision} of {rules}, and the group uses it from now on");
         }
         self.in_use = self.in_use.highest(in_use);

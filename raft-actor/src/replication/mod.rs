@@ -160,7 +160,7 @@ impl StreamContext {
             // The log was overwritten after the core had given this order (§5.3), so it now ends differently. A later
             // order covers the new entries.
             Ok(entries) if entries.last_position() != Some(order.through) => {
-                tracing::debug!(peer = %order.peer, through = %order.through, "the log changed since; order dropped");
+                crate::log::debug!(peer = %order.peer, through = %order.through, "the log changed since; order dropped");
                 self.cannot_send_to(order.peer);
             }
             Ok(entries) => self.send(order, entries),

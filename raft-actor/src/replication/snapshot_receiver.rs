@@ -247,7 +247,7 @@ impl SnapshotReceiver {
         match checked {
             Ok(snapshot) => {
                 current.stage = ReceiveStage::Delivered;
-                tracing::info!(node = %self.context.node, from = %current.from, position = %current.id.position,
+                crate::log::info!(node = %self.context.node, from = %current.from, position = %current.id.position,
                     bytes = current.id.size_bytes, "received a snapshot");
                 let from = current.from;
                 let term = current.term;
@@ -263,7 +263,7 @@ impl SnapshotReceiver {
         self.report_progress(SnapshotOutcome::Failed);
         let Some(failed) = self.current.take() else { return };
         if self.last_failed.replace(failed.id) != Some(failed.id) {
-            tracing::warn!(node = %self.context.node, from = %failed.from, %error, "cannot receive a snapshot");
+            crate::log::warn!(node = %self.context.node, from = %failed.from, %error, "cannot receive a snapshot");
         }
     }
 }
@@ -277,7 +277,7 @@ impl Handler<ChunkArrived> for SnapshotReceiver {
 
     fn handle(&mut self, ChunkArrived { from, chunk, credit }: ChunkArrived, ctx: &mut Context<Self>) {
         let Some(end) = chunk.end() else {
-            return tracing::debug!(%from, "a chunk reaches beyond its snapshot");
+            return crate::log::debug!(%from, "a chunk reaches beyond its snapshot");
         };
         let Some(current) = self.current.as_mut().filter(|current| current.id == chunk.id) else {
             let ordered = |current: &IncomingSnapshot| (current.term, current.round) < (chunk.term, chunk.round);

@@ -172,7 +172,7 @@ impl SnapshotSender {
     /// Ends the transfer, and tells the node that the snapshot could not be sent. The core determines again what the
     /// peer needs, once the peer can be reached.
     fn give_up(&mut self, ctx: &mut Context<Self>) {
-        tracing::debug!(peer = %self.order.peer, snapshot = %self.file.id().position, "gave up sending a snapshot");
+        crate::log::debug!(peer = %self.order.peer, snapshot = %self.file.id().position, "gave up sending a snapshot");
         self.context.cannot_send_to(self.order.peer);
         ctx.stop();
     }
@@ -193,7 +193,7 @@ impl Handler<ReplyArrived> for SnapshotSender {
     fn handle(&mut self, ReplyArrived(reply): ReplyArrived, ctx: &mut Context<Self>) {
         let SnapshotReply { id, round, received, outcome } = reply;
         if (id, round) != (self.file.id(), self.order.round) || received > id.size_bytes {
-            return tracing::debug!(peer = %self.order.peer, ?reply, "answers another sending");
+            return crate::log::debug!(peer = %self.order.peer, ?reply, "answers another sending");
         }
         self.heard_at = self.context.clock.now();
         self.is_complete = outcome == SnapshotOutcome::Whole;

@@ -90,7 +90,7 @@ fn backup_chunks(backup: BackupStream, patience: Duration) -> impl Stream<Item =
                 // The client has closed the connection.
                 Ok(Err(_)) => return,
                 Err(_) => {
-                    tracing::warn!(?patience, "a client has stopped reading its backup and is cut off");
+                    crate::log::warn!(?patience, "a client has stopped reading its backup and is cut off");
                     return;
                 }
             }

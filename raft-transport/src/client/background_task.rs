@@ -129,10 +129,10 @@ async fn connect_loop(shared: &Arc<SharedClientState>) {
         match shared.pool.connect(&address).await {
             Ok(connection) => {
                 let node = connection.node;
-                tracing::debug!(%node, address, "connected");
+                crate::log::debug!(%node, address, "connected");
                 let since = shared.now();
                 let why = serve_connection(shared, connection).await;
-                tracing::debug!(%node, address, why = why.as_ref().map(tracing::field::display), "disconnected");
+                crate::log::debug!(%node, address, why = why.as_ref().map(ToString::to_string), "disconnected");
                 if shared.now() - since >= retry_delay_max {
                     wait.reset();
                 }
@@ -143,7 +143,7 @@ async fn connect_loop(shared: &Arc<SharedClientState>) {
                 }
             }
             Err(error) => {
-                tracing::debug!(address, %error, "cannot connect");
+                crate::log::debug!(address, %error, "cannot connect");
                 shared.attempts.send_replace(false);
             }
         }

@@ -74,7 +74,7 @@ impl Inbox {
     /// Passes a reply to the client of its group.
     pub(super) fn on_message(&self, envelope: Envelope) {
         let Envelope { from, group, body: Body::ForwardReply(reply), .. } = envelope else {
-            return tracing::debug!("ignored a message that only hosts should get");
+            return crate::log::debug!("ignored a message that only hosts should get");
         };
         let now = self.environment.now();
         let client = {

@@ -122,7 +122,7 @@ async fn read_replies(inbox: &Inbox, mut reader: ReadHalf, frame_bytes_max: u32)
             Ok(envelope) => inbox.on_message(envelope),
             // The data after an invalid frame cannot be trusted.
             Err(DecodeError::Frame(error)) => return Err(io::Error::other(error)),
-            Err(error) => tracing::debug!(%error, "ignored a message"),
+            Err(error) => crate::log::debug!(%error, "ignored a message"),
         }
         let bytes = frame.len();
         drop(frame);
@@ -175,7 +175,7 @@ async fn handshake(
     };
     match introduced {
         Err(ConnectError::Tls(error)) if !tls.is_required() => {
-            tracing::info!(%address, "connects without TLS: {error}");
+            crate::log::info!(%address, "connects without TLS: {error}");
             let stream = system.dialer.open(address, connect_timeout).await?;
             prepare(&stream)?;
             greet(Stream::Plain(stream)).await

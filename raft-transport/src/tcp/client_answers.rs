@@ -192,7 +192,7 @@ impl ClientAnswers {
         match write(&self.pipe, &whole) {
             Ok(()) => self.counters.increment(TcpCounterKind::MessagesOut),
             Err(PushError::Unsendable(error)) => {
-                tracing::warn!(%error, "an answer to a client cannot be sent");
+                crate::log::warn!(%error, "an answer to a client cannot be sent");
                 self.counters.increment(TcpCounterKind::DroppedUnsendable);
                 if let Body::ForwardReply(reply) = whole.body {
                     self.send_singly(reply, envelope);

@@ -43,11 +43,11 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
         return shared.counters.increment(TcpCounterKind::HandshakeCutOff);
     };
     shared.counters.increment(TcpCounterKind::ClientsAdmitted);
-    tracing::debug!(%address, "accepted a client");
+    crate::log::debug!(%address, "accepted a client");
     let rights = ClientRights::of(&stream, &shared.hello.cluster, shared.listed_roles.clone());
     let (reader, writer) = match stream.into_split() {
         Ok(halves) => halves,
-        Err(error) => return tracing::debug!(%address, %error, "closed the connection of a client"),
+        Err(error) => return crate::log::debug!(%address, %error, "closed the connection of a client"),
     };
     let answers = ClientAnswers::new(shared, SharedWriter::new(writer, shared.options.frame_bytes_max));
     let reason = tokio::select! {
@@ -66,7 +66,7 @@ pub(super) async fn serve(shared: &Rc<TransportState>, mut stream: Stream, addre
         answers.pipe.reset();
         complain!(shared, %address, %reason, "closed the connection of a client");
     } else {
-        tracing::debug!(%address, %reason, "closed the connection of a client");
+        crate::log::debug!(%address, %reason, "closed the connection of a client");
     }
     // No client is left to receive the remaining answers.
     answers.close();

@@ -49,7 +49,7 @@ impl TransportState {
             Ok(stream) => Some(Stream::Tls(stream)),
             Err(problem) if problem.is_closed_by_peer() => {
                 self.counters.increment(TcpCounterKind::HandshakeCutOff);
-                tracing::debug!(%address, "closed before TLS was established");
+                crate::log::debug!(%address, "closed before TLS was established");
                 None
             }
             Err(problem) => {
@@ -90,7 +90,7 @@ impl TransportState {
         if tls.is_required() {
             return Err(problem.into());
         }
-        tracing::info!(%address, "connects to {whom} without TLS, because the other side does not use it");
+        crate::log::info!(%address, "connects to {whom} without TLS, because the other side does not use it");
         let stream = self.dialer.open(address, connect_timeout).await?;
         socket::configure_stream(&stream, dead_after).map_err(DialError::Io)?;
         greet(Stream::Plain(stream)).await
@@ -116,9 +116,9 @@ impl TransportState {
     /// Logs a warning, unless there was one of the same kind within the last minute.
     pub(super) fn warn_of_tls(&self, kind: TcpCounterKind, remedy: Option<Remedy>, message: fmt::Arguments<'_>) {
         if self.tls_warnings.borrow_mut().is_due(kind, Instant::now()) {
-            tracing::warn!(remedy = remedy.map(Remedy::logged), "{message}");
+            crate::log::warn!(remedy = remedy.map(Remedy::logged), "{message}");
         } else {
-            tracing::debug!("{message}");
+            crate::log::debug!("{message}");
         }
     }
 }

@@ -206,7 +206,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
         let reader = ConfirmingReader::new(&mut stream, greeting.receipts);
         let reason = receive::run(&shared, reader, key, greeting.hello.directory, &greeting.credentials, credit).await;
         shared.counters.increment(reason.count());
-        tracing::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
+        crate::log::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
     } else {
         shared.counters.increment(TcpCounterKind::HandshakeCutOff);
     }
@@ -224,7 +224,7 @@ async fn handshake(
     address: SocketAddr,
 ) -> Option<(HostOrClientGreeting, Stream)> {
     if let Err(error) = socket::configure_stream(&stream, shared.options.stall_timeout) {
-        tracing::debug!(%error, "cannot set the options of a connection");
+        crate::log::debug!(%error, "cannot set the options of a connection");
     }
     let supply = descriptors::supply(&stream);
     let mut stream = shared.accept_tls(stream, address).await?;
@@ -240,7 +240,7 @@ async fn handshake(
                             format_args!("refused {address}: {refusal}"),
                         );
                     }
-                    _ => tracing::debug!(%address, %refusal, "refused"),
+                    _ => crate::log::debug!(%address, %refusal, "refused"),
                 }
                 if refusal == Refusal::Incarnation {
                     shared.search.notify_one();
@@ -251,7 +251,7 @@ async fn handshake(
         Err(HandshakeError::Version) => Refusal::Version { ours: VERSION },
         Err(HandshakeError::Io(error)) => {
             shared.counters.increment(TcpCounterKind::HandshakeCutOff);
-            tracing::debug!(%address, %error, "closed before the handshake was complete");
+            crate::log::debug!(%address, %error, "closed before the handshake was complete");
             return None;
         }
         Err(HandshakeError::Tls) => {
@@ -275,7 +275,7 @@ async fn handshake(
     };
     shared.counters.increment(TcpCounterKind::of_refusal(&refusal));
     if let Err(error) = handshake::send_refusal(&mut stream, &refusal).await {
-        tracing::debug!(%error, "could not send a refusal");
+        crate::log::debug!(%error, "could not send a refusal");
     }
     None
 }

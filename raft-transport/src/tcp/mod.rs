@@ -105,7 +105,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 /// Logs a warning, unless there was one recently. A flood of connections must not flood the log.
 macro_rules! complain {
     ($shared:expr, $($what:tt)+) => {
-        if $shared.may_warn() { tracing::warn!($($what)+) } else { tracing::debug!($($what)+) }
+        if $shared.may_warn() { crate::log::warn!($($what)+) } else { crate::log::debug!($($what)+) }
     };
 }
 use complain;
@@ -239,7 +239,7 @@ impl Tcp {
     fn warn_of_port_mismatch(&self, announced: &str) {
         let listens = self.local.port();
         if announced.parse::<NodeAddress>().is_ok_and(|address| address.port() != listens) {
-            tracing::warn!(
+            crate::log::warn!(
                 "this node listens on port {listens}, but others are told to reach it at {announced}. That works only if \
                  something forwards the connections, such as the port mapping of a container"
             );

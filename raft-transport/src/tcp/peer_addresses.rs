@@ -242,7 +242,7 @@ impl fmt::Display for ConnectFailures {
 
 /// Warns that a peer is unreachable.
 pub(super) fn warn_unreachable(peer: NodeId, failures: &ConnectFailures) {
-    tracing::warn!(
+    crate::log::warn!(
         remedy = failures.refusal().and_then(|refusal| Some(refusal.remedy()?.logged())),
         "node {peer} cannot be reached: {failures}. Check that it runs and that one of these addresses is right. If it \
          has moved, change its address in the membership; if it was removed, take it off this node's list of peers"

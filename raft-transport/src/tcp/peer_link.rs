@@ -185,7 +185,7 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
                 }
             }
             Err(failures) => {
-                tracing::debug!(peer = %link.peer, %failures, "cannot connect");
+                crate::log::debug!(peer = %link.peer, %failures, "cannot connect");
                 if link.queue.borrow_mut().set_open(false) {
                     // The messages that waited for the first connection are lost.
                     shared.inbound.unreachable(link.peer);
@@ -317,7 +317,7 @@ async fn serve_connection(
     place: &CandidateAddress,
 ) {
     shared.counters.increment(TcpCounterKind::Connected);
-    tracing::info!(peer = %link.peer, address = %place, "connected");
+    crate::log::info!(peer = %link.peer, address = %place, "connected");
     link.set_connected(true);
     shared.inbound.confirmed(&welcome.hello);
     let urgent = if welcome.urgent_lane { link.urgent.as_deref() } else { None };
@@ -329,7 +329,7 @@ async fn serve_connection(
     };
     urgent.into_iter().chain([link]).for_each(|link| link.set_connected(false));
     shared.counters.increment(TcpCounterKind::Disconnected);
-    tracing::info!(peer = %link.peer, address = %place, %error, "disconnected");
+    crate::log::info!(peer = %link.peer, address = %place, %error, "disconnected");
     shared.inbound.unreachable(link.peer);
 }
 

@@ -136,6 +136,6 @@ pub(super) fn check_frame(shared: &TransportState, error: DecodeError) -> Option
         // The header or payload is malformed, or a later version of the codec reports a new error.
         _ => shared.counters.increment(TcpCounterKind::IgnoredMalformed),
     }
-    tracing::debug!(%error, "ignored a message");
+    crate::log::debug!(%error, "ignored a message");
     None
 }

@@ -54,7 +54,7 @@ pub(super) async fn find_members(shared: Rc<TransportState>, seeds: Vec<String>)
         let is_time = warned_at.is_none_or(|at| at.elapsed() >= WARN_INTERVAL);
         if is_waiting && !has_found && !seeds.is_empty() && is_time {
             warned_at = Some(Instant::now());
-            tracing::warn!(
+            crate::log::warn!(
                 remedy = failures.refusal().and_then(|refusal| Some(refusal.remedy()?.logged())),
                 "no member of the cluster answers: {failures}. Check that one of these addresses is where a member listens \
                  for other nodes"

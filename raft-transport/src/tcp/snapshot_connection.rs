@@ -17,19 +17,19 @@ pub(super) async fn run(link: Rc<PeerLink>, shared: Rc<TransportState>) {
     let pause = match peer_link::connect(&link, &shared, &mut 0).await {
         Ok((stream, welcome, place)) => match serve_connection(&link, &shared, stream, &welcome).await {
             Ok(()) => {
-                tracing::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
+                crate::log::debug!(peer = %link.peer, "closed the connection for snapshots, which was idle");
                 shared.counters.increment(TcpCounterKind::BulkClosedIdle);
                 return shared.remove_snapshot_link(&link);
             }
             Err(error) => {
-                tracing::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
+                crate::log::info!(peer = %link.peer, address = %place, %error, "connection for snapshots lost");
                 shared.counters.increment(TcpCounterKind::BulkDisconnected);
                 shared.options.reconnect_delay_min
             }
         },
         Err(failures) => {
             shared.counters.increment(TcpCounterKind::ConnectFailed);
-            tracing::debug!(peer = %link.peer, %failures, "cannot connect for snapshots");
+            crate::log::debug!(peer = %link.peer, %failures, "cannot connect for snapshots");
             shared.options.reconnect_delay_max
         }
     };
@@ -47,7 +47,7 @@ async fn serve_connection(
     welcome: &Welcome,
 ) -> io::Result<()> {
     shared.counters.increment(TcpCounterKind::BulkConnected);
-    tracing::debug!(peer = %link.peer, "connected for snapshots");
+    crate::log::debug!(peer = %link.peer, "connected for snapshots");
     shared.inbound.confirmed(&welcome.hello);
     peer_link::write_queue(link, shared, stream, welcome).await
 }

@@ -24,7 +24,7 @@ const USER_TIMEOUT_MAX: Duration = Duration::from_millis(0x7fff_ffff);
 /// the descriptor exists. Each program that this process starts has such a copy for a moment, between fork and exec.
 pub(crate) fn stop_listening(listener: SockRef<'_>) {
     if let Err(error) = listener.shutdown(Shutdown::Both) {
-        tracing::debug!(%error, "the port may stay in use for a moment");
+        crate::log::debug!(%error, "the port may stay in use for a moment");
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) async fn run(link: &PeerLink, shared: &TransportState) -> io::Result<
                 link.set_connected(true);
                 return peer_link::write_queue(link, shared, stream, &welcome).await;
             }
-            Err(failures) => tracing::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
+            Err(failures) => crate::log::debug!(peer = %link.peer, %failures, "cannot connect for urgent messages"),
         }
         tokio::time::sleep(wait.next_delay(rand::random())).await;
     }

@@ -135,7 +135,7 @@ impl LoadedTls {
             roots.add(trusted.clone()).map_err(|_| ca.malformed("certificate"))?;
         }
         if ca.text().contains("PRIVATE KEY-----") && ca.path() != key.path() {
-            tracing::warn!("{} contains a private key, and should have certificates only", ca.path().display());
+            crate::log::warn!("{} contains a private key, and should have certificates only", ca.path().display());
         }
         let roots = Arc::new(roots);
         let certified = Arc::new(certificate.with_key(key)?);
@@ -178,11 +178,11 @@ impl LoadedTls {
         let between = &self.certified.cert[1..];
         // All holders may get a new CA at the same time, so this is no reason to refuse it.
         if Validity::of_chain(|at| before.clients.verify_client_cert(own, between, at).map(drop)).is_err() {
-            tracing::warn!("the new certificate has a new CA; others refuse it until they have {path}");
+            crate::log::warn!("the new certificate has a new CA; others refuse it until they have {path}");
         }
         if *ca != before.contents[0] {
             let count = ca.certificates()?.len();
-            tracing::info!("the number of trusted CAs in {path} is now {count}");
+            crate::log::info!("the number of trusted CAs in {path} is now {count}");
         }
         Ok(())
     }

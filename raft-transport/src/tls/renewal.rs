@@ -92,14 +92,17 @@ pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
     let mut ca_watch = CertificateWarningThrottle::default();
     let (file, validity) = holder.certificate();
     if validity.begins_at > SystemTime::now() {
-        tracing::warn!("the certificate in {} is not valid yet, so others refuse it. Check the clocks", file.display());
+        crate::log::warn!(
+            "the certificate in {} is not valid yet, so others refuse it. Check the clocks",
+            file.display()
+        );
     }
     loop {
         let (file, Validity { expires_at, .. }) = holder.certificate();
         let now = SystemTime::now();
         let file = file.display().to_string();
         if watch.should_warn_of_expiry(expires_at, now) {
-            tracing::warn!(
+            crate::log::warn!(
                 "the certificate in {file} {}. Replace the file and that of its key. They are loaded within a minute, \
                  without a restart",
                 describe_expiry(expires_at, now)
@@ -110,7 +113,7 @@ pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
         {
             let file = file.display();
             let end = describe_expiry(expires_at, now);
-            tracing::warn!(
+            crate::log::warn!(
                 "the CA in {file} {end}. Change to a new one: docs/operate/SECURITY.md#replacing-certificates"
             );
         }
@@ -120,9 +123,9 @@ pub(super) async fn keep_current(holder: impl Renewable) -> Infallible {
         let Ok(checked) = spawn_blocking(move || of_files.reload_files()).await else { continue };
         match (watch.is_warning_due(&checked), checked) {
             (true, Err(error)) => {
-                tracing::warn!("the new certificate is not used, and the old one stays in use: {error}")
+                crate::log::warn!("the new certificate is not used, and the old one stays in use: {error}")
             }
-            (_, Ok(true)) => tracing::info!("new connections use the new certificate files, {file} among them"),
+            (_, Ok(true)) => crate::log::info!("new connections use the new certificate files, {file} among them"),
             (false, Err(_)) | (_, Ok(false)) => {}
         }
     }

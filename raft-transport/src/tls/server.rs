@@ -45,7 +45,7 @@ impl Tls {
     /// adds the host to its certificate.
     pub fn keep_host(&self, host: &str) {
         if let Some(Err(error)) = parse_host(host).map(|host| self.add_name(CertificateUse::Host(host))) {
-            tracing::error!("the certificate does not name {host}: {error}");
+            crate::log::error!("the certificate does not name {host}: {error}");
         }
     }
 }
@@ -120,7 +120,7 @@ pub(super) fn warn_of_lost_hosts(file: &Path, old: &CertifiedKey, new: &Certifie
     if !lost.is_empty() {
         let file = file.display();
         let lost = lost.join(", ");
-        tracing::warn!(
+        crate::log::warn!(
             "the new certificate in {file} does not name {lost}: HTTPS clients that use such a name refuse it"
         );
     }

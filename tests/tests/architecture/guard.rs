@@ -125,6 +125,7 @@ fn record_of_the_guard_has_one_owner() {
 fn decisions_of_the_guard_and_of_a_start_are_pure() {
     let effects = [
         "tracing",
+        "crate::log",
         "Clock",
         "Mutex",
         "actix",

@@ -103,7 +103,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds envelope observer \
+const MODULE_ORDER: &str = "log text_files revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 

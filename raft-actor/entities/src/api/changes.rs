@@ -120,7 +120,7 @@ pub(crate) fn run_at_leaders(reader: ShardReader, new_task: Arc<NewTask>) -> Pen
                             failures += 1;
                             router.failed_tasks.fetch_add(1, Ordering::Relaxed);
                             if failures.is_power_of_two() || failures.is_multiple_of(64) {
-                                tracing::warn!(
+                                crate::log::warn!(
                                     shard,
                                     %error,
                                     failures,

@@ -126,7 +126,7 @@ fn stored(encoded: Result<Bytes, remote::BadCommand>, name: &str) -> Bytes {
     let encoded = encoded.unwrap_or_else(|error| panic!("{name} cannot be stored: {error}"));
     // Members may encode it in other sizes, so none can refuse it.
     if let Err(error) = check_size(encoded.len()) {
-        tracing::error!(name, %error, "a job or an event is too large, and may never reach its worker or its consumer");
+        crate::log::error!(name, %error, "a job or an event is too large, and may never reach its worker or its consumer");
     }
     encoded
 }

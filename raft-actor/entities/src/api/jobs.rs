@@ -131,7 +131,7 @@ impl<T: EntityTypes> Entities<T> {
 }
 
 fn report_unreadable(job: &str, id: JobId) -> Retry {
-    tracing::error!(
+    crate::log::error!(
         job,
         %id,
         "this build cannot decode a job, which stays until one can; new fields need #[serde(default)]"
@@ -194,7 +194,7 @@ fn batch_of(result: Option<Result<Bytes, Refusal>>) -> Result<Bytes, EntityError
 }
 
 fn report_unstored(job: &str, id: JobId, error: &EntityError) -> Retry {
-    tracing::error!(job, %id, %error, "the result of a job cannot be stored, so the job will run again");
+    crate::log::error!(job, %id, %error, "the result of a job cannot be stored, so the job will run again");
     Retry
 }
 
@@ -217,7 +217,7 @@ async fn write_result(
         }
         failures = failures.saturating_add(1);
         if failures >= RESULT_PAUSES_MAX && failures.is_power_of_two() {
-            tracing::warn!(%id, %error, failures, "the result of a job waits for its shard");
+            crate::log::warn!(%id, %error, failures, "the result of a job waits for its shard");
         }
         router.sleep(RESULT_PAUSE * failures.min(RESULT_PAUSES_MAX)).await;
     }
@@ -261,7 +261,7 @@ pub mod result_probe {
             E: HandlesCommand<Done<M>>,
         {
             Some(encode_message::<E>(key, E::wrap_command(done)).map_err(|error| {
-                tracing::error!(job = M::NAME, %error, "the result of a job cannot be encoded");
+                crate::log::error!(job = M::NAME, %error, "the result of a job cannot be encoded");
                 Refusal::Malformed
             }))
         }

@@ -85,7 +85,7 @@ async fn warn_of_old_jobs(member: &ShardMember) {
     if let Ok(Reply(Ok(ShardAnswer::OldestOutbox(Some((name, key)))))) =
         member.state.read_local(ShardQuery::OldestOutbox).await
     {
-        tracing::warn!(
+        crate::log::warn!(
             entity_type = %name,
             key = ?format!("{key:.200}"),
             "a message in the outbox of an entity has waited for {} minutes; check its workers",
@@ -98,7 +98,7 @@ async fn warn_of_old_jobs(member: &ShardMember) {
         return;
     };
     if let Some(report) = reports.iter().filter(|report| report.count > 0).max_by_key(|report| report.age_seconds) {
-        tracing::warn!(
+        crate::log::warn!(
             job = report.job,
             id = %report.oldest,
             report.count,

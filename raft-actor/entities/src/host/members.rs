@@ -113,7 +113,7 @@ impl LocalMembers {
         self.running.remove(&group);
         self.router.health.record_failure(group, error, LogIndex::ZERO);
         if !is_damage(error) {
-            tracing::error!(
+            crate::log::error!(
                 %node,
                 shard,
                 %group,
@@ -121,7 +121,7 @@ impl LocalMembers {
                 "this host cannot start its member of a shard, and will try again"
             );
         } else if self.damaged.insert(group) {
-            tracing::error!(%node, shard, %group, %error,
+            crate::log::error!(%node, shard, %group, %error,
                 "this host's copy of a shard is damaged. The host rebuilds it by itself if the shard has a leader; check the disk");
         }
     }
@@ -190,7 +190,7 @@ impl LocalMembers {
             } else if directory.revision >= registered_at {
                 match router.directory.raft.write(DirectoryCommand::Register(router.node, record.clone())).await {
                     Ok(revision) => registered_at = revision,
-                    Err(error) => tracing::debug!(%error, "this host cannot offer itself for shards yet"),
+                    Err(error) => crate::log::debug!(%error, "this host cannot offer itself for shards yet"),
                 }
             }
             router.within(router.election_timeout(), router.directory.changed_since(&directory)).await;
@@ -299,9 +299,9 @@ impl LocalMembers {
         let node = self.router.node;
         let outcome = self.host.destroy_group(group).await;
         match &outcome {
-            Ok(()) => tracing::info!(%node, shard, "a shard has left this host"),
+            Ok(()) => crate::log::info!(%node, shard, "a shard has left this host"),
             Err(GroupError::HostStopped) => {}
-            Err(error) => tracing::warn!(%node, shard, %error, "this host cannot delete a shard that has left it"),
+            Err(error) => crate::log::warn!(%node, shard, %error, "this host cannot delete a shard that has left it"),
         }
         self.running.remove(&group);
         self.started_at.remove(&group);
@@ -329,7 +329,7 @@ fn own_record(router: &Router, directory: &Directory) -> HostRecord {
     if zone.is_none()
         && let Some(former) = directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref())
     {
-        tracing::warn!(
+        crate::log::warn!(
             node = %router.node,
             "this host has no label zone any more, so it keeps its zone {former:?}. Give it the label again"
         );

@@ -164,7 +164,7 @@ async fn warn_of_other_shard_count(router: &Router) {
     let wanted = router.options.shards;
     let shards = router.directory.wait_for(|directory| directory.shard_count() > 0).await.shard_count();
     if shards != wanted {
-        tracing::warn!(
+        crate::log::warn!(
             node = %router.node,
             "this program asks for {wanted} shards, but the cluster keeps the {shards} of its founding"
         );

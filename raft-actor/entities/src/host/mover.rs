@@ -62,7 +62,7 @@ pub(super) async fn run(member: &ShardMember) {
             && let Err(error) =
                 Box::pin(Steps { router, timeout: unit * RESTORE_WAITS }.decide_without_operator(*shard)).await
         {
-            tracing::warn!(shard, %error, "a shard cannot find out what has become of an interrupted restore");
+            crate::log::warn!(shard, %error, "a shard cannot find out what has become of an interrupted restore");
         }
         let elected = pin!(elected.notified());
         let directory = router.directory.latest();
@@ -88,7 +88,7 @@ pub(super) async fn run(member: &ShardMember) {
                     && planned_for >= unit * CHANGE_TIMEOUT
                 {
                     epoch.1 = router.now();
-                    tracing::warn!(
+                    crate::log::warn!(
                         node = %router.node,
                         shard,
                         to = ?placement.planned(),
@@ -100,7 +100,7 @@ pub(super) async fn run(member: &ShardMember) {
                 hand_over_after = (2 * hand_over_after).min(HAND_OVER_AFTER_MAX);
                 leader.1 = router.now();
                 if let Err(error) = raft.transfer_leadership(placement.leader).await {
-                    tracing::debug!(shard, %error, "the planned leader has not taken over");
+                    crate::log::debug!(shard, %error, "the planned leader has not taken over");
                 }
             } else if status.leader_id == Some(placement.leader) && led_for >= unit * FORGET_ATTEMPTS_AFTER {
                 hand_over_after = HAND_OVER_AFTER;

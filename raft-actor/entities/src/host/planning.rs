@@ -111,7 +111,7 @@ async fn lead(router: &Router, term: Term, hand_overs: &mut HandOvers) {
                     for (shard, next) in
                         plan.changed.iter().filter(|(_, next)| next.is_founded() && next.target.is_some())
                     {
-                        tracing::info!(shard, from = ?next.members, to = ?next.planned(), "a shard moves");
+                        crate::log::info!(shard, from = ?next.members, to = ?next.planned(), "a shard moves");
                     }
                     // A plan that is lost is made again.
                     let _ = raft.write_as_leader(term, DirectoryCommand::Plan(plan)).await;
@@ -176,7 +176,7 @@ async fn may_found(router: &Router, directory: &Directory, elected_at: Time) -> 
         let joining = admin.joining();
         missing.retain(|host| is_alone && joining.iter().any(|waiting| waiting.node_id == *host));
         if !missing.is_empty() {
-            tracing::warn!(
+            crate::log::warn!(
                 "the shards would have a single copy, so they wait for {}; run raftctl add",
                 named("host", &missing)
             );
@@ -207,7 +207,10 @@ async fn hand_over(router: &Router, status: &Status, hosts: &BTreeMap<NodeId, Ho
             .await
             .is_some_and(|outcomes| outcomes.iter().all(|outcome| matches!(outcome, Ok(Ok(_)))))
         {
-            tracing::warn!("this host cannot reach {}, so it lets host {voter} lead the directory", named("host", cut));
+            crate::log::warn!(
+                "this host cannot reach {}, so it lets host {voter} lead the directory",
+                named("host", cut)
+            );
             // A failure is noticed in the next round.
             let _ = router.directory.raft.with_timeout(2 * unit).transfer_leadership(*voter).await;
             break;
@@ -229,7 +232,7 @@ async fn replace_dead_learner(router: &Router, status: &Status, hosts: &BTreeMap
     let learners = status.learners.iter().copied().filter(|host| host != dead).chain([spare.node_id]);
     let wanted = voters.clone().learners(learners).address(spare.node_id, &spare.address);
     if admin.replace_membership(voters.learners(status.learners.clone()), wanted).await.is_ok() {
-        tracing::warn!("host {} takes the place of host {dead}, which is dead", spare.node_id);
+        crate::log::warn!("host {} takes the place of host {dead}, which is dead", spare.node_id);
     }
 }
 
@@ -273,7 +276,7 @@ async fn adjust_directory(
         if let Err(error) =
             admin.replace_membership(former, DesiredMembership::of_voters(voters).learners(learners)).await
         {
-            tracing::debug!(%error, "the members of the directory stay as they are for now");
+            crate::log::debug!(%error, "the members of the directory stay as they are for now");
         }
     }
     false

@@ -82,7 +82,7 @@ impl Shipment<'_> {
             };
             if self.router.now() >= warn_at {
                 warn_at = self.router.now().after(10 * self.patience());
-                tracing::warn!(from = self.from, to = self.batch.to, "messages between two shards wait: {reason}");
+                crate::log::warn!(from = self.from, to = self.batch.to, "messages between two shards wait: {reason}");
             }
             self.router.sleep(pause).await;
             pause = (2 * pause).min(self.router.election_timeout());

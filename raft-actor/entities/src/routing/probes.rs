@@ -40,13 +40,13 @@ async fn watch(router: &Router, host: NodeId) {
         let way = probe(router, host, before, &mut turn).await;
         match way {
             Way::Through(relay) if before != way => {
-                tracing::warn!(
+                crate::log::warn!(
                     node = %router.node,
                     "this host cannot reach host {host}, so its requests go through host {relay}"
                 );
             }
             Way::Direct if matches!(before, Way::Through(_)) => {
-                tracing::info!(node = %router.node, "this host reaches host {host} directly again");
+                crate::log::info!(node = %router.node, "this host reaches host {host} directly again");
             }
             Way::Direct | Way::Through(_) | Way::None => {}
         }

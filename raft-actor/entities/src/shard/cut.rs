@@ -205,7 +205,7 @@ fn encode_entities(table: &dyn AnyTable, first: u32) -> Result<Vec<Bytes>, Refus
     let mut bytes = 0;
     for position in first..table.keys().count() {
         if let Err(error) = table.get(position).check_written() {
-            tracing::error!(entity_type = table.name(), error, "a backup fails, because it would lose values");
+            crate::log::error!(entity_type = table.name(), error, "a backup fails, because it would lose values");
             return Err(Refusal::QueryFailed);
         }
         let encoded = table.share(position).encode(table.keys().at(position).clone()).ok();

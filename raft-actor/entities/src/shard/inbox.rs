@@ -81,7 +81,7 @@ impl ShardCore {
             if !were_sent {
                 return Err(report_loss(ctx, proof));
             }
-            tracing::warn!(
+            crate::log::warn!(
                 "a leader of this shard has delivered messages that this member's handlers have not sent: {proof}. A handler was \
                  changed, or is not deterministic; see docs/operate/SHARDS.md#a-shard-that-has-diverged"
             );
@@ -145,7 +145,7 @@ impl ShardCore {
         if count.is_power_of_two() {
             let receiver = format!("{entity_type:.100} {key:.200}");
             let error = (self.types.check_message)(message).err();
-            tracing::error!(?receiver, kind = ?format!("{kind:.100}"), ?error, count,
+            crate::log::error!(?receiver, kind = ?format!("{kind:.100}"), ?error, count,
                 "a message that its receiver cannot read is set aside. List it with raftctl messages, and deliver it with a build that knows it");
         }
         Ok(())

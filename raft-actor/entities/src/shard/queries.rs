@@ -185,7 +185,7 @@ impl ShardCore {
             };
             let answer = contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed));
             let answer = answer.inspect_err(|refusal| {
-                tracing::error!(
+                crate::log::error!(
                     entity_type = name,
                     key = ?format!("{key:.200}"),
                     ?refusal,

@@ -148,6 +148,6 @@ impl ShardCore {
 }
 
 fn other_build(error: &dyn std::fmt::Display) -> Refusal {
-    tracing::error!("this build cannot restore the backup: {error}");
+    crate::log::error!("this build cannot restore the backup: {error}");
     Refusal::OtherBuild
 }

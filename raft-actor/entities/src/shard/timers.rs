@@ -35,7 +35,7 @@ impl ShardCore {
     fn ask<R>(&self, place: Place, question: impl FnOnce(&dyn AnyEntity) -> Option<R>) -> Option<R> {
         let table = &self.state.contents.tables[place.table];
         contain_panic(|| question(table.get(place.position))).unwrap_or_else(|_| {
-            tracing::error!(entity_type = table.name(), "an entity panicked in alarm; no alarm is set");
+            crate::log::error!(entity_type = table.name(), "an entity panicked in alarm; no alarm is set");
             None
         })
     }
@@ -140,7 +140,7 @@ impl ShardCore {
         let ctx = self.state.query_context();
         self.follow_alarm(slot.place(), &ctx);
         if self.schedule.get(slot.place()).is_some_and(|slot| slot.deadline() <= ctx.time()) {
-            tracing::error!(
+            crate::log::error!(
                 entity_type = name,
                 "the command of an alarm is too large or cannot be encoded; it is not written"
             );
@@ -213,7 +213,7 @@ impl Turn<'_, '_> {
                 self.shard.repeats.insert(id, repeats.saturating_add(1));
             }
             if is_repeated && repeats == REPEATS_MAX {
-                tracing::warn!(entity_type = name, key = ?format!("{key:.200}"),
+                crate::log::warn!(entity_type = name, key = ?format!("{key:.200}"),
                     "the alarm of an entity is due again after each of its commands, and now fires only ten times a second. Give a timer \
                      that sets itself a delay");
             }

@@ -430,7 +430,7 @@ impl<'a, 'b> Turn<'a, 'b> {
         if let Some(last) = last {
             let left = table.get(place.position).collections();
             if left.has_pending_messages {
-                tracing::error!(entity_type = name, key = ?format!("{key:.200}"),
+                crate::log::error!(entity_type = name, key = ?format!("{key:.200}"),
                     "a deleted entity had messages in an outbox that it does not pass on. List the field under `outboxes` in \
                      replicated_actor!, or set pass_on_outboxes in StateMachine::HOOKS");
             }

@@ -117,7 +117,7 @@ impl ShardCore {
         self.state.key_limits = entry.key_limits.unwrap_or(self.state.key_limits);
         if let Some(is_full) = entry.are_keys_full {
             if is_full {
-                tracing::warn!(
+                crate::log::warn!(
                     "the table of idempotency keys is full, so new keys are refused; see docs/reference/METRICS.md#keys-fill-up"
                 );
             }

@@ -139,7 +139,7 @@ impl ReloadableAccessList {
             Ok(text) if text == present.text => None,
             Ok(text) => match parse_access_list(&self.path, &text) {
                 Ok(list) => {
-                    tracing::info!("{path} has changed, and counts from now on");
+                    crate::log::info!("{path} has changed, and counts from now on");
                     self.replace(list);
                     present.text = text;
                     None
@@ -157,7 +157,7 @@ impl ReloadableAccessList {
         if warning != present.warning
             && let Some(warning) = &warning
         {
-            tracing::warn!("{warning}");
+            crate::log::warn!("{warning}");
         }
         present.warning = warning;
     }
@@ -167,10 +167,10 @@ impl ReloadableAccessList {
         let before = self.list.send_replace(Arc::clone(&list));
         let mut revoked = before.holders_missing_in(&list);
         for name in revoked.by_ref().take(LOGGED_NAMES_MAX) {
-            tracing::info!("a token or certificate of {name} is revoked, and its streams end");
+            crate::log::info!("a token or certificate of {name} is revoked, and its streams end");
         }
         if let more @ 1.. = revoked.count() {
-            tracing::info!("{more} more tokens or certificates are revoked");
+            crate::log::info!("{more} more tokens or certificates are revoked");
         }
     }
 

@@ -1,5 +1,6 @@
 //! What `--check` prints: each option, its value, and where that comes from.
 
+use raft_actor::internal::log::OneLine;
 use serde_json::json;
 
 use super::origin::Setting;
@@ -27,7 +28,7 @@ impl ValidatedConfig {
         let mut lines = vec!["This configuration is valid:".to_owned()];
         let values = |setting: &Setting| match setting.values.is_empty() {
             true => "-".to_owned(),
-            false => setting.values.join(", "),
+            false => OneLine(setting.values.join(", ")).to_string(),
         };
         let longest = |lengths: &mut dyn Iterator<Item = usize>| lengths.max().unwrap_or_default();
         let name = longest(&mut self.settings.iter().map(|setting| setting.name.len()));

@@ -138,7 +138,7 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
         nodes.push(node);
     }
     if let (Some(first), Some(PortServer::Program)) = (app_address(1, &options), application.program.port) {
-        tracing::warn!(
+        crate::log::warn!(
             "{}",
             open_ports::of_program_port(format_args!("each node's port from {first} on (--app-base)"))
         );

@@ -37,7 +37,7 @@ pub(super) async fn restore(slots: &[Arc<NodeSlot>], report: &StatusPrinter) {
     let all =
         stream::iter(groups.into_values()).for_each_concurrent(GROUPS_MAX, |members| restore_group(members, report));
     if timeout(TIME_MAX, all).await.is_err() {
-        tracing::warn!(
+        crate::log::warn!(
             "the nodes have not compared their states within {TIME_MAX:?} of their start, so they may differ"
         );
     }
@@ -64,7 +64,7 @@ async fn restore_group(members: Vec<RaftAdmin>, report: &StatusPrinter) {
             ),
             &json!({ "event": "repaired", "group": group, "from": node }),
         ),
-        Err(error) => tracing::warn!(%group, %error, "the nodes differ, and cannot take the state of node {node}"),
+        Err(error) => crate::log::warn!(%group, %error, "the nodes differ, and cannot take the state of node {node}"),
     }
 }
 

@@ -21,7 +21,10 @@ pub(super) fn page_link(access: &AccessRules, http: SocketAddr) -> String {
     match write_redirection(&path, &link) {
         Ok(()) => format!("file://{}", path.display()),
         Err(error) => {
-            tracing::warn!("cannot write {}: {error}. raftctl page prints a link that opens the page", path.display());
+            crate::log::warn!(
+                "cannot write {}: {error}. raftctl page prints a link that opens the page",
+                path.display()
+            );
             plain
         }
     }

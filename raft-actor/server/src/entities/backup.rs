@@ -48,7 +48,7 @@ pub(super) async fn backup(http: HttpRequest, salvages: bool) -> Result<HttpResp
         }
         error => http_error(&admin, error),
     })?;
-    let pieces = pieces.inspect_err(|error| tracing::warn!("a backup has failed: {error}"));
+    let pieces = pieces.inspect_err(|error| crate::log::warn!("a backup has failed: {error}"));
     Ok(response.insert_header(("X-Accel-Buffering", "no")).force_close().streaming(pieces))
 }
 
@@ -66,6 +66,6 @@ pub(super) async fn restore(http: HttpRequest, body: Payload) -> Result<HttpResp
     let _ = tokio::time::timeout(DISCARD_MAX, pieces.count()).await;
     let BackupSummary { cluster, shards, entities, size_bytes, .. } =
         outcome.map_err(|error| http_error(&admin, error))?;
-    tracing::info!("{entities} entities are restored from a backup of cluster {cluster:?}");
+    crate::log::info!("{entities} entities are restored from a backup of cluster {cluster:?}");
     Ok(HttpResponse::Ok().json(RestoreAnswer { cluster, shards, entities, bytes: size_bytes }))
 }

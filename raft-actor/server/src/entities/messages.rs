@@ -25,7 +25,7 @@ pub(super) async fn messages(http: HttpRequest, body: Payload) -> Result<HttpRes
         detail: format!(r#"{why}. Send a body such as {{"set_aside":{{"type":"room","key":"lobby","kind":"say"}}}}"#),
     };
     let order = read_json(body, BODY_BYTES_MAX, bad).await?;
-    tracing::warn!("an operator has ordered for messages between entities: {order:?}");
+    crate::log::warn!("an operator has ordered for messages between entities: {order:?}");
     let count = match order {
         MessagesRequest::SetAside(filter) => admin.set_aside(filter).await.map(|()| None),
         MessagesRequest::Deliver(filter) => admin.deliver_set_aside(filter).await.map(Some),

@@ -68,7 +68,7 @@ pub(super) fn pending_restore(place: &NodePlace) -> Option<PathBuf> {
 
 /// Restores a backup, and deletes it.
 async fn restore(admin: &EntityAdmin, path: &Path, data_dir: &Path) -> Result<(), AdminError> {
-    tracing::info!("this host founds a new cluster, and restores {} before it serves", path.display());
+    crate::log::info!("this host founds a new cluster, and restores {} before it serves", path.display());
     let pieces = stream::try_unfold(File::open(path)?, |file| async {
         let read = move || {
             let mut piece = Vec::new();
@@ -89,6 +89,6 @@ async fn restore(admin: &EntityAdmin, path: &Path, data_dir: &Path) -> Result<()
     if cfg!(unix) {
         File::open(data_dir)?.sync_all()?;
     }
-    tracing::info!("{restored}; add the other hosts with raftctl add");
+    crate::log::info!("{restored}; add the other hosts with raftctl add");
     Ok(())
 }

@@ -128,7 +128,7 @@ fn check_sender(
         rules.count_insecure_request();
     }
     if let (Some(holder), Role::Administer | Role::Backup) = (holder, needed) {
-        tracing::info!("{} sends {} {}", holder.name, request.method(), request.match_info().as_str());
+        crate::log::info!("{} sends {} {}", holder.name, request.method(), request.match_info().as_str());
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ async fn found_cluster(slot: &NodeSlot, without: &[String], awaits_restore: bool
     // The restart forgets them, and they take some seconds to connect again.
     let mut others = waiting.joining();
     others.retain(|other| !listed.is_left_out(other.node_id));
-    tracing::info!("this node restarts as the founder of a new cluster");
+    crate::log::info!("this node restarts as the founder of a new cluster");
     let joining = others.iter().filter(|other| !other.address.is_empty()).map(|other| other.node_id).collect();
     slot.found_cluster_if(founding_obstacle, Founding { awaits_restore, joining }).await?;
 
@@ -80,7 +80,7 @@ async fn found_cluster(slot: &NodeSlot, without: &[String], awaits_restore: bool
     others.extend(founder.joining().into_iter().filter(|other| !listed.is_left_out(other.node_id)));
     others.sort_by_key(|other| (other.node_id, other.address.is_empty()));
     others.dedup_by_key(|other| other.node_id);
-    tracing::info!("this node has founded a new cluster");
+    crate::log::info!("this node has founded a new cluster");
     Ok(InitAnswer { node_id: slot.id().into(), joining: others })
 }
 

@@ -30,7 +30,7 @@ pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Resu
     let level = body::read_body(body, body::SHORT_BYTES_MAX, bad).await?;
     let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
     let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
-    tracing::info!("logging {}", level.level);
+    crate::log::info!("logging {}", level.level);
     Ok(level_response(level))
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
+use raft_actor::internal::log::{BACKTRACE_TARGET, OneLine};
 use raft_actor::internal::{ApplySpan, Remedy};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
@@ -13,8 +14,11 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::log_crate::{self, Origin};
 
-/// Writes `TIME LEVEL span{field=value}: target: message field=value`, and the options for the event's remedy.
-pub(super) struct LineFormat;
+/// Writes `TIME LEVEL span{field=value}: target: message field=value`, and the options for the event's remedy. It escapes control
+/// characters, also in the lines of the application.
+pub(super) struct LineFormat {
+    pub(super) has_colours: bool,
+}
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for LineFormat {
     fn format_event(
@@ -24,8 +28,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for L
         event: &Event<'_>,
     ) -> fmt::Result {
         let Origin { level, target } = Origin::of(event);
-        let [dim, colour, plain] =
-            if line.has_ansi_escapes() { ["\x1b[2m", colour_of(level), "\x1b[0m"] } else { [""; 3] };
+        let [dim, colour, plain] = if self.has_colours { ["\x1b[2m", colour_of(level), "\x1b[0m"] } else { [""; 3] };
         let mut spans = ApplySpan::current().map(|span| format!("{span}:")).unwrap_or_default();
         for span in context.event_scope().into_iter().flat_map(|scope| scope.from_root()) {
             match span.extensions().get::<FormattedFields<DefaultFields>>().filter(|fields| !fields.is_empty()) {
@@ -37,13 +40,19 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for L
         SystemTime.format_time(&mut line)?;
         let level = level.as_str();
         let gap = if spans.is_empty() { "" } else { " " };
-        write!(line, "{plain} {colour}{level:>5}{plain} {spans}{gap}{dim}{target}:{plain} ")?;
+        write!(line, "{plain} {colour}{level:>5}{plain} {}{gap}{dim}{}:{plain} ", OneLine(&spans), OneLine(&target))?;
+        let mut fields = String::new();
         if event.metadata().target() == log_crate::TARGET {
-            let mut message = OnlyMessage(DefaultVisitor::new(line.by_ref(), true));
+            let mut message = OnlyMessage(DefaultVisitor::new(Writer::new(&mut fields), true));
             event.record(&mut message);
             message.0.finish()?;
         } else {
-            context.format_fields(line.by_ref(), event)?;
+            context.format_fields(Writer::new(&mut fields), event)?;
+        }
+        if target == BACKTRACE_TARGET {
+            line.write_str(&fields)?;
+        } else {
+            write!(line, "{}", OneLine(fields))?;
         }
         let mut remedy = FindRemedy(None);
         event.record(&mut remedy);
@@ -61,7 +70,7 @@ fn colour_of(level: Level) -> &'static str {
     }
 }
 
-/// Leaves out the level and the target of a record. The inner visitor escapes the control characters of a terminal.
+/// Leaves out the level and the target of a record.
 struct OnlyMessage<'a>(DefaultVisitor<'a>);
 
 impl Visit for OnlyMessage<'_> {

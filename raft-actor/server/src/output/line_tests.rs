@@ -56,3 +56,19 @@ fn options_follow_from_the_remedy_and_not_from_the_words() {
     });
     assert!(lines[0].ends_with("--join") && lines[1].ends_with("directory"), "{lines:?}");
 }
+
+#[test]
+fn text_of_the_application_stays_on_its_line() {
+    let key = "a\r\nERROR b\u{9b}2J";
+    let lines = logged("info", |_| {
+        tracing::info_span!(target: "shop", "order", %key).in_scope(|| tracing::info!(target: "shop", %key, "{key}"));
+    });
+    let shown = r"a\r\nERROR b\u{9b}2J";
+    assert_eq!(lines, [format!("INFO order{{key={shown}}}: shop: {shown} key={shown}")]);
+}
+
+#[test]
+fn backtrace_keeps_its_lines() {
+    let lines = logged("info", |_| tracing::error!(target: raft_actor::internal::log::BACKTRACE_TARGET, "0: a\n1: b"));
+    assert_eq!(lines, ["ERROR raft_actor::backtrace: 0: a\n1: b"]);
+}

@@ -82,7 +82,7 @@ pub(super) fn stored_name<S: HandlesCommand<OutboxStep<M>>, M: 'static>(host: &d
 /// A message loses this field on its way from another node. A worker that handled it would remove the last copy of the value.
 fn refuse_attempt(field: Box<UnwrittenField>) -> Attempt {
     Box::pin(async move {
-        tracing::error!(%field, "a message of an outbox waits for a corrected build");
+        crate::log::error!(%field, "a message of an outbox waits for a corrected build");
         Some(Err(Retry))
     })
 }

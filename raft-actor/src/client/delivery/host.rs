@@ -158,7 +158,7 @@ impl Workers {
             self.lock().is_grace_over = true;
             self.has_changed.notify_waiters();
             clock.sleep(RELEASE_TIME_MAX).await;
-            tracing::warn!(
+            crate::log::warn!(
                 "no leader has taken the reports of this node's workers, so their jobs run again when their claims end"
             );
         };

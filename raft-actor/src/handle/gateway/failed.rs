@@ -29,7 +29,7 @@ impl FailedMessages {
 
     pub(super) fn warn_of_order(&self) {
         let (node, group) = self.member;
-        tracing::warn!(%node, %group, remedy = Remedy::LiftVersionLimit.logged(),
+        crate::log::warn!(%node, %group, remedy = Remedy::LiftVersionLimit.logged(),
             "raft.addr() has a backlog and sends many calls at once. They can lose their order unless the group uses revision 5, \
              which this node has not seen. For that revision, all members must run version 0.1.4 or later with no limit \
              on the version of commands, and a state machine with durable_through needs OnDisk");
@@ -40,7 +40,7 @@ impl FailedMessages {
         let total = self.count.fetch_add(1, Ordering::Relaxed) + 1;
         if self.warns_at_us.load(Ordering::Relaxed) <= now.as_micros() {
             self.warns_at_us.store(now.after(WARN_EVERY).as_micros(), Ordering::Relaxed);
-            tracing::warn!(%node, %group, message_type, %error, maybe_applied = error.maybe_applied(), total,
+            crate::log::warn!(%node, %group, message_type, %error, maybe_applied = error.maybe_applied(), total,
                 "a message to raft.addr() has failed. Its sender gets this error from send, but not from do_send");
         }
     }

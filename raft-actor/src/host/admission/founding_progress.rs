@@ -190,13 +190,13 @@ impl AdmissionGate {
         if state.identity.peers.get(&by.node).is_some_and(|known| *known != by.directory) {
             // That host's disk was wiped since we met it. If that happens again, it forgets the id of our data
             // directory. So do not count its confirmation that it has recorded this id.
-            tracing::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
+            crate::log::warn!(node = %self.hello.node, by = %by.node, "this peer has another data directory than when this node met it, so it does not count as met");
             return GateActions::default();
         }
         let is_news = state.entry.confirmed_by.insert(by.node, by.directory).is_none();
         let orders = self.allow_voting_if_founders_met(&mut state);
         if is_news && !state.identity.confirmed {
-            tracing::info!(node = %self.hello.node, waiting_for = ?self.missing_founders(&state), "a new cluster begins when all its first members have met; waiting for these");
+            crate::log::info!(node = %self.hello.node, waiting_for = ?self.missing_founders(&state), "a new cluster begins when all its first members have met; waiting for these");
         }
         self.must_check_senders.store(state.must_check_senders(), Ordering::Release);
         orders
@@ -228,7 +228,7 @@ impl AdmissionGate {
         if !state.store_change("record on its disk that all first members have met, so it has no vote yet", begin) {
             return GateActions::default();
         }
-        tracing::info!(node = %self.hello.node, "all first members have met");
+        crate::log::info!(node = %self.hello.node, "all first members have met");
         state.actions_after_founding()
     }
 

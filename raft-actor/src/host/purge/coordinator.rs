@@ -40,7 +40,7 @@ pub(super) async fn run(host: &PurgingHost, timeout: Duration) -> Result<Purged,
         });
         let replies = join_all(requests).await;
         if purge.end_round(&step, replies, clock.now()) {
-            tracing::info!(%node, "a purge has erased the deleted data of all nodes");
+            crate::log::info!(%node, "a purge has erased the deleted data of all nodes");
             return Ok(Purged { groups: purge.groups().len(), hosts: purge.hosts.into_keys().collect() });
         }
         let problems = if clock.now() < deadline { purge.failures(clock.now()) } else { purge.unfinished() };

@@ -126,7 +126,7 @@ impl PurgingHost {
             }
             PurgeEvent::Received(from, PurgeMessage::Request { id, onward, step }) => {
                 if from != self.resources.node && !self.inbound.gate.others().contains(&from) {
-                    tracing::debug!(%from, "dropped the purge of a host that is no member");
+                    crate::log::debug!(%from, "dropped the purge of a host that is no member");
                 } else if onward.is_empty() {
                     self.take_step(from, id, step).await;
                 } else if let Some(report) = self.ask_host(&onward, step).await {

@@ -167,7 +167,7 @@ impl LogStorageActor {
         self.storage.lock().lend_reserve(plan.lends_reserve)?;
         self.report_space();
         for group in plan.groups {
-            tracing::info!(
+            crate::log::info!(
                 %group,
                 free_bytes = disk.free_bytes,
                 "the disk is short of space; a snapshot frees the log"
@@ -189,13 +189,15 @@ impl LogStorageActor {
         }
         let free_bytes = self.share.counters.read().disk_free_bytes;
         match level {
-            DiskSpace::Enough => tracing::info!(free_bytes, "the disk has space again; this node takes commands again"),
-            DiskSpace::Low => tracing::error!(
+            DiskSpace::Enough => {
+                crate::log::info!(free_bytes, "the disk has space again; this node takes commands again")
+            }
+            DiskSpace::Low => crate::log::error!(
                 free_bytes,
                 "the disk is nearly full: this node takes no more commands from clients, and leaves leading to others. \
                  If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"
             ),
-            DiskSpace::Full => tracing::error!(
+            DiskSpace::Full => crate::log::error!(
                 free_bytes,
                 "the disk is full: this node stores only what the cluster cannot do without, in the space that it had \
                  reserved. If no snapshot ends that, free some space or enlarge the disk; it notices that by itself"

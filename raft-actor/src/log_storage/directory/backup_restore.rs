@@ -58,7 +58,7 @@ impl DataDirectory {
         match remove_restored_files(self.disk.as_ref(), &self.path) {
             Ok(()) => remove_restore_marker(self.disk.as_ref(), &self.path),
             // The file that marks an unfinished restore stays, so that the next attempt can remove the remaining files.
-            Err(error) => tracing::warn!(%error, "some files of the interrupted restore are left"),
+            Err(error) => crate::log::warn!(%error, "some files of the interrupted restore are left"),
         }
     }
 }
@@ -74,7 +74,7 @@ pub(super) fn has_restore_marker(disk: &dyn Disk, path: &Path) -> Result<bool, L
 pub(super) fn remove_restore_marker(disk: &dyn Disk, path: &Path) {
     let removed = disk.remove(&path.join(MARKER_FILE)).and_then(|()| disk.sync_directory(path));
     if let Err(error) = removed {
-        tracing::debug!(path = %path.display(), %error, "the marker of a restore stays until the next start");
+        crate::log::debug!(path = %path.display(), %error, "the marker of a restore stays until the next start");
     }
 }
 

@@ -55,7 +55,7 @@ impl DataDirectory {
     /// starting, so an error is only logged. The next start tries again.
     pub(crate) fn claim_log(&self, identity: &Identity) {
         if let Err(error) = self.set_log_owner(identity) {
-            tracing::warn!(%error, "cannot record in the log which data directory it belongs to");
+            crate::log::warn!(%error, "cannot record in the log which data directory it belongs to");
         }
     }
 

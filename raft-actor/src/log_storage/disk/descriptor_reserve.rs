@@ -93,7 +93,7 @@ impl DescriptorReserve {
             match open() {
                 Err(error) if is_open_file_limit_error(&error) => {
                     if !std::mem::replace(&mut has_warned, true) {
-                        tracing::warn!(%error, "the log needs a file descriptor, and this process has none left: raise \
+                        crate::log::warn!(%error, "the log needs a file descriptor, and this process has none left: raise \
                             its limit of open files (ulimit -n), or let it accept fewer connections");
                     }
                     let spare = self.take_one();

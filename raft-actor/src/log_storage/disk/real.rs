@@ -321,7 +321,7 @@ impl Drop for RealLock {
         // Unlock explicitly, because closing the file is not enough. The lock would last as long as any copy of the
         // descriptor, and every program that this process starts has a copy for a moment, between fork and exec.
         if let Err(error) = self.0.unlock() {
-            tracing::warn!(%error, "the data directory may stay locked until this process ends");
+            crate::log::warn!(%error, "the data directory may stay locked until this process ends");
         }
     }
 }

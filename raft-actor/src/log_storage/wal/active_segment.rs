@@ -178,7 +178,7 @@ impl ActiveSegment {
     pub(super) fn mark_out_of_space(&mut self, error: &LogError) -> Result<(), LogError> {
         let Segment { path, file, .. } = self.segment.as_ref();
         self.shortage = MissingResource::of(error, file.length().map_err(io_error("measure", path))?);
-        tracing::warn!(%error, "the log goes on without room prepared ahead; free space, or raise the quota");
+        crate::log::warn!(%error, "the log goes on without room prepared ahead; free space, or raise the quota");
         truncate(file.as_ref(), path, self.length)
     }
 

@@ -37,11 +37,11 @@ impl Wal {
         let path = self.active.segment.path.clone();
         match self.copy_deleted_segments() {
             Ok(()) if !self.is_lost(&self.active.segment) => {
-                tracing::warn!("{} was deleted while this node ran, and was written again", path.display());
+                crate::log::warn!("{} was deleted while this node ran, and was written again", path.display());
                 return Ok(());
             }
             Ok(()) => {}
-            Err(error) => tracing::error!(%error, "the log cannot write its lost segment again"),
+            Err(error) => crate::log::error!(%error, "the log cannot write its lost segment again"),
         }
         Err(LogError::Deleted { path })
     }
@@ -62,7 +62,7 @@ impl Wal {
         self.active.length = self.active.end;
         // A failure here must not stop the log, whose open files are the last copy. The next check reports the loss, and moves the entries.
         if let Err(error) = self.copy_deleted_older_segments() {
-            tracing::error!(%error, "the log cannot write an older segment again yet");
+            crate::log::error!(%error, "the log cannot write an older segment again yet");
         }
         Ok(())
     }
@@ -124,7 +124,7 @@ impl Wal {
         }
         let lock = self.files.directory().join(LOCK_FILE);
         if restores && let Err(error) = self.files.lock.replace_if_lost() {
-            tracing::error!(%error, "the log cannot replace its lost lock");
+            crate::log::error!(%error, "the log cannot replace its lost lock");
         }
         if self.files.disk().is_missing(&lock) {
             lost.push(lock);

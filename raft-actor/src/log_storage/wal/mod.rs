@@ -482,7 +482,7 @@ impl LogStorage for Wal {
                 wal.rewrite_hard_states(&hard_states)?;
             }
             if !wal.is_settled && !wal.write_barrier()? {
-                tracing::warn!("there is no room to seal the log; all that was acknowledged is in it");
+                crate::log::warn!("there is no room to seal the log; all that was acknowledged is in it");
             }
             Ok(())
         })

@@ -100,7 +100,7 @@ pub(super) fn repair(files: &WalDirectory, options: &WalOptions, damage: LogErro
     mark_damaged(&mut index, hard_states, |group| repair_sources::damage_id(number, repairers.get(&group).copied()));
     let carried = read_kept_entries(&mut index, options.segment_limit_bytes())?;
     let damage = with_advice(damage, "The log is cut in front of that, and the peers repair it by themselves");
-    tracing::warn!(segments = ?survey.segments, "{damage}");
+    crate::log::warn!(segments = ?survey.segments, "{damage}");
     // Segments that were set aside for an earlier damage are no longer needed. Remove them to limit the disk usage.
     survey.aside.iter().try_for_each(|number| files.remove_set_aside_segment(*number))?;
     let link = SegmentContinuation { number, previous_end: None, first_batch: 1 };

@@ -128,7 +128,7 @@ impl Wal {
 
     fn query_free_bytes(&self) -> Option<u64> {
         self.files.disk().free_bytes(self.files.directory()).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot find out how much space the disk has; the log goes on until it is full");
+            crate::log::warn!(%error, "cannot find out how much space the disk has; the log goes on until it is full");
             None
         })
     }
@@ -143,7 +143,7 @@ impl Wal {
             Err(error) => {
                 let is_usual = matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::FileTooLarge);
                 if !is_usual {
-                    tracing::warn!(%error, "the log cannot keep space in reserve for a full disk");
+                    crate::log::warn!(%error, "the log cannot keep space in reserve for a full disk");
                 }
                 SpaceReserve::Unsupported
             }

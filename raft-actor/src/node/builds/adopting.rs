@@ -108,7 +108,7 @@ impl Adopting {
 
     fn log(&mut self, cx: &PartContext<'_>, warning: &str) {
         if self.logged.as_deref() != Some(warning) {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), "{warning}");
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), "{warning}");
             self.logged = Some(warning.to_owned());
         }
     }

@@ -179,7 +179,7 @@ impl Leading {
     fn end_pause(&mut self, cx: &PartContext<'_>, why: &str) {
         let Phase::Paused { since, .. } = self.phase else { return };
         let took = cx.now.since(since);
-        tracing::warn!(node = %cx.node(), group = %cx.group(), ?took, "the switch is abandoned, and the old build goes on: {why}");
+        crate::log::warn!(node = %cx.node(), group = %cx.group(), ?took, "the switch is abandoned, and the old build goes on: {why}");
         self.phase = Phase::Serving;
         self.pause_not_before = cx.now.after((took * SERVES_PER_PAUSE).max(cx.raft.settings().election_timeout_min()));
     }
@@ -191,9 +191,9 @@ impl Leading {
         }
         let remedy = if report.asks_for_option { Some(Remedy::SteerRollout.logged()) } else { None };
         if own.duty == Duty::Serves {
-            tracing::info!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
+            crate::log::info!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
         } else {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), remedy, "{reason}");
         }
         self.waits_for = Some(reason.clone());
     }

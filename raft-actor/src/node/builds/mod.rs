@@ -144,8 +144,12 @@ impl Builds {
         let group = cx.group();
         let index = charge.since;
         match &charge.release {
-            Some(release) => tracing::info!(%node, %group, %index, "build {} is in charge from now on", release.name()),
-            None => tracing::info!(%node, %group, %index, "members with different builds may run commands from now on"),
+            Some(release) => {
+                crate::log::info!(%node, %group, %index, "build {} is in charge from now on", release.name())
+            }
+            None => {
+                crate::log::info!(%node, %group, %index, "members with different builds may run commands from now on")
+            }
         }
         self.setup.charge = charge.clone();
         self.was_ready = false;
@@ -366,7 +370,7 @@ impl Builds {
         if let Some(reason) = reason_in(&shown)
             && reason_in(&self.shown) != Some(reason)
         {
-            tracing::info!(node = %cx.node(), group = %cx.group(), remedy = remedy.map(Remedy::logged), "{reason}");
+            crate::log::info!(node = %cx.node(), group = %cx.group(), remedy = remedy.map(Remedy::logged), "{reason}");
         }
         status.set_builds(shown.clone());
         self.shown = shown;

@@ -52,7 +52,7 @@ impl Stopping {
             self.on_permission(cx.raft.commit());
         }
         if self.phase != Phase::Done && waited >= setup.stop_timeout {
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "this node has not stored its state within its stop timeout. If no other member with its build is left, start this \
                  build once more before the next one, with a longer timeout");
             self.phase = Phase::Done;

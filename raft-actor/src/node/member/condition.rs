@@ -22,7 +22,7 @@ impl Member {
             GuardNotice::Diverged(entry) => self.stop_serving(entry, turn),
             GuardNotice::Agrees if self.condition.service.has_diverged() => {
                 let cx = context!(self, turn);
-                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has the right state, and serves again");
+                crate::log::info!(node = %cx.node(), group = %cx.group(), "this node has the right state, and serves again");
                 cx.input(Input::Machine(MachineInput::CanApply));
                 self.change_condition().service.end_divergence();
                 self.status.mark_urgent();
@@ -62,13 +62,13 @@ impl Member {
         let index = entry.index;
         let explanation = entry.explanation();
         match entry.cause {
-            FaultCause::Undecodable => tracing::error!(%node, %group, %index,
+            FaultCause::Undecodable => crate::log::error!(%node, %group, %index,
                 "{explanation}. If no build can decode it, the entry can be dropped: raftctl recover --fatal-entry"),
             FaultCause::ReplayDiffers | FaultCause::Diverged | FaultCause::Panicked => {
-                tracing::error!(%node, %group, %index, remedy = entry.remedy().map(Remedy::logged), "{explanation}")
+                crate::log::error!(%node, %group, %index, remedy = entry.remedy().map(Remedy::logged), "{explanation}")
             }
             FaultCause::AwaitsRepair | FaultCause::AwaitsSnapshot => {
-                tracing::warn!(%node, %group, %index, "{explanation}");
+                crate::log::warn!(%node, %group, %index, "{explanation}");
                 self.parts.snapshot_fetch().fetch_from_any(cx, index);
             }
         }
@@ -87,7 +87,7 @@ impl Member {
     pub(super) fn change_advice(&mut self, entry: Fault) {
         let node = self.links.streams.node;
         let group = self.links.streams.group;
-        tracing::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);
+        crate::log::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);
         self.change_condition().service.stop_at(entry);
         self.status.mark_urgent();
     }
@@ -98,7 +98,7 @@ impl Member {
         self.parts.state_checks().on_state_replaced(position.index);
         if let Some(fetched) = self.parts.snapshot_fetch().finish() {
             if !cx.service().is_standby() {
-                tracing::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
+                crate::log::info!(node = %cx.node(), group = %cx.group(), "this node has taken the state of the repair");
             }
             match fetched {
                 Fetched::Verified(meta) => cx.input(Input::Snapshot(SnapshotInput::Taken(*meta))),

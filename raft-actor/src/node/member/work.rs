@@ -110,9 +110,9 @@ impl Member {
             let node = self.links.streams.node;
             let group = self.links.streams.group;
             if matches!(reason, StopReason::ShutDown | StopReason::Dropped) {
-                tracing::info!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
+                crate::log::info!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
             } else {
-                tracing::error!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
+                crate::log::error!(%node, %group, %reason, remedy = reason.remedy().map(Remedy::logged), "node stops");
             }
             let cx = context!(self, turn);
             self.status.publish(cx);

@@ -74,12 +74,12 @@ impl Part for AutopilotDriver {
 pub(in crate::node) fn automatic_change(cx: &PartContext<'_>, wanted: DesiredMembership) -> Box<Change> {
     let latest = cx.raft.log().configuration();
     if wanted.voters == *latest.next_voters() && wanted.learners.is_subset(&latest.learners) {
-        tracing::info!(node = %cx.node(), group = %cx.group(), addresses = ?wanted.addresses,
+        crate::log::info!(node = %cx.node(), group = %cx.group(), addresses = ?wanted.addresses,
             "records the new addresses of members that have moved");
     } else {
         let voters = numbers(&wanted.voters);
         let learners = numbers(&wanted.learners);
-        tracing::info!(node = %cx.node(), group = %cx.group(), ?voters, ?learners,
+        crate::log::info!(node = %cx.node(), group = %cx.group(), ?voters, ?learners,
             "changes the members without an operator");
     }
     let instead_of = Some(next_membership(latest));

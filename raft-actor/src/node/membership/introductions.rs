@@ -204,7 +204,7 @@ impl Introductions {
         let of_search = obstacle.map(|reason| format!("this host does not found the group, because {reason}"));
         for warning in of_search.into_iter().chain(advice_on_founders(awaited)) {
             self.warn_at = Time::NEVER;
-            tracing::warn!(node = %cx.node(), group = %cx.group(), "{warning}");
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), "{warning}");
         }
     }
 
@@ -302,7 +302,7 @@ pub(in crate::node) fn objection_to(raft: &Raft, from: NodeId, message: &PeerMes
 
 /// Logs that a server belongs to another founding of this group.
 pub(in crate::node) fn warn_of_other_founding(cx: &PartContext<'_>, peer: NodeId) {
-    tracing::warn!(node = %cx.node(), group = %cx.group(),
+    crate::log::warn!(node = %cx.node(), group = %cx.group(),
         "node {peer} has another group with this id, which was founded apart from the one on this node. The two ignore each \
         other. Destroy the outdated group on all nodes that have it. Then create it there with GroupOptions::rejoin and the \
         founders of the present group, and add these nodes");

@@ -67,7 +67,7 @@ impl OwnRemovalState {
         let is_news = |index| index > cx.raft.log().configured_at().index && !self.was_removed;
         if self.asked == Some(id) && removed_at.is_some_and(is_news) {
             self.set_removed(status, true);
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "node {member} says that this node was removed from the cluster while it was away. Its data is not used any \
                  more. To let it join again, start it with an empty data directory, and add it");
         }

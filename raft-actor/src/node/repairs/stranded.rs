@@ -31,7 +31,7 @@ impl StrandedFollowers {
         let Wait::Since(since) = *wait else { return };
         if cx.now.since(since) >= ELECTION_TIMEOUTS_MAX * cx.raft.settings().election_timeout_min() {
             *wait = Wait::TooLong;
-            tracing::error!(node = %cx.node(), group = %cx.group(), "{}", explain_stranded(follower, cx.node()));
+            crate::log::error!(node = %cx.node(), group = %cx.group(), "{}", explain_stranded(follower, cx.node()));
         }
     }
 

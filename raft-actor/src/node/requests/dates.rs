@@ -152,10 +152,10 @@ impl Dates {
         let sets_back = ahead_ms > AHEAD_MS_MAX && self.may_set_back(unix_ms);
         let seconds = ahead_ms / 1000;
         if sets_back {
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "this leader sets the date of the handlers back by {seconds} s, as it was told to");
         } else if ahead_ms > AHEAD_MS_MAX {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), remedy = Remedy::SetDateBack.logged(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), remedy = Remedy::SetDateBack.logged(),
                 "the date of the handlers is {seconds} s ahead of this leader's clock, and stands still until that has caught up. Correct \
                  the clocks of all nodes. If this one is right and you cannot wait, restart the nodes one at a time with the option \
                  set_date_back; see docs/operate/RECOVERY.md#a-wrong-date");

@@ -82,7 +82,7 @@ impl FailingHandlers {
         if (is_new_place || self.logged.len() < LINES_MAX)
             && self.logged.insert(xxh3_64_with_seed(name.as_bytes(), of_place))
         {
-            tracing::error!(node = %cx.node(), group = %cx.group(), %index, panic = ?format!("{text:.1000}"),
+            crate::log::error!(node = %cx.node(), group = %cx.group(), %index, panic = ?format!("{text:.1000}"),
                 "the handler of {name} has panicked at {place}, and has changed nothing. {}; see \
                  docs/guide/STATE_MACHINES.md#supervision", advice_for(text));
         }
@@ -146,7 +146,7 @@ impl FailingHandlers {
         if let Some(done) =
             self.dropping.take_if(|dropping| dropping.index.is_some_and(|index| index <= cx.raft.applied()))
         {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), "the operator has dropped {}", done.name);
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), "the operator has dropped {}", done.name);
             status.publish(cx);
             drop(done.answer.send(Ok(done.name)));
         } else if self.next_deadline() <= cx.now {

@@ -404,7 +404,7 @@ impl Forwarding {
             return self.reply_timeouts.record_late_reply(id, cx.now);
         };
         if forwarded.to != from {
-            tracing::debug!(%from, "an answer from a node that was not asked");
+            crate::log::debug!(%from, "an answer from a node that was not asked");
             self.forwarded.insert(id, forwarded);
             return;
         }

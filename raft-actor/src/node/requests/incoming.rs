@@ -30,7 +30,7 @@ pub(in crate::node) fn may_serve_forward(
     if !recent.is_new(origin, forward.id) {
         // A transport may deliver a message twice. The first copy was answered, or will be. Serving the second one
         // could apply its commands twice.
-        tracing::debug!(%origin, id = forward.id, "a Forward came again");
+        crate::log::debug!(%origin, id = forward.id, "a Forward came again");
         return false;
     }
     let may_repeat = match forward.kind {
@@ -175,7 +175,7 @@ pub(in crate::node) fn send_reply(cx: &PartContext<'_>, origin: NodeId, reply: F
     for (first, outcome) in (reply.first..).zip(reply.outcomes) {
         let mut outcomes = vec![outcome];
         if !fits_in_message(&outcomes, bytes_max) {
-            tracing::warn!(%origin, bytes_max, "an answer is too large for a message; return less data, or raise frame_bytes_max");
+            crate::log::warn!(%origin, bytes_max, "an answer is too large for a message; return less data, or raise frame_bytes_max");
             outcomes = vec![Ok(UNSENDABLE_ANSWER)];
         }
         cx.send(origin, PeerMessage::ForwardReply(ForwardReply { id: reply.id, first, outcomes }));

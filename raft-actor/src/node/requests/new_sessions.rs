@@ -86,7 +86,7 @@ impl UnappliedSessionStarts {
         let has_capacity = self.sessions.lock().has_capacity_for_key(time_ms, self.key_limits.bytes_max);
         if !has_capacity && self.warns_at_ms <= time_ms {
             self.warns_at_ms = time_ms + 600_000;
-            tracing::warn!(
+            crate::log::warn!(
                 bytes = self.key_limits.bytes_max,
                 "the table of idempotency keys is full, so new keys are refused; see docs/reference/METRICS.md#keys-fill-up"
             );

@@ -95,7 +95,7 @@ impl WaitingReads {
         }
         let is_stuck = now >= self.progress.1;
         if is_stuck && self.has_waiters() && self.warned_at.replace(applied) != Some(applied) {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), %applied, %known,
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), %applied, %known,
             "this node applies no entries, although there are further ones. Its waiting reads fail if they miss a \
              commit. Check its disk and its state machine, and that the leader commits");
         }

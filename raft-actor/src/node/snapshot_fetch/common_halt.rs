@@ -37,7 +37,7 @@ impl SnapshotFetch {
         let all_wait = cx.raft.log().configuration().members().into_iter().all(waits);
         let is_loading = self.loading.is_some() || cx.raft.installing().is_some();
         if all_wait && !is_loading {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), %index,
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), %index,
                 "no member has passed entry {index}, so this build decides its command, and this node serves again");
             self.awaited = None;
             apply.pause_for_snapshot();

@@ -104,7 +104,7 @@ impl SnapshotDamaged {
         store.forget_unverified(self.id);
         let is_newest = store.newest().is_some_and(|newest| newest.id() == self.id);
         if is_newest {
-            tracing::error!(node = %cx.node(), group = %cx.group(), error = %self.error,
+            crate::log::error!(node = %cx.node(), group = %cx.group(), error = %self.error,
                 "a snapshot cannot be read any more; another one is taken in its place");
             cx.input(Input::Snapshot(SnapshotInput::Lost));
         }
@@ -191,7 +191,7 @@ impl Snapshots {
         let bytes = cx.raft.applied_log_bytes();
         if entries / self.long_log_factor >= LONG_LOG.0 || bytes / self.long_log_factor >= LONG_LOG.1 {
             self.long_log_factor *= 2;
-            tracing::warn!(node = %cx.node(), group = %cx.group(), entries, bytes,
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), entries, bytes,
                 "the log is long, because this node takes no snapshots by itself. It fills the disk, and each start replays it. \
                  Make the program strict, or set snapshot_every; see docs/guide/STATE_MACHINES.md#snapshots");
         }

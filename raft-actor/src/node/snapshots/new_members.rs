@@ -111,7 +111,7 @@ impl NewMembers {
         };
         if cx.now.since(since) >= WARN_EVERY {
             self.waiting_since.insert(peer, cx.now);
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "node {peer} is new, and still waits for a snapshot of this leader. A large state takes its time. If this log says that \
                  no snapshot could be taken, correct the cause that it names");
         }
@@ -133,7 +133,7 @@ impl NewMembers {
             return self.needs_late_founder(cx, peer);
         }
         if self.executables.other_than_own(peer).is_some() && !self.joined_at.contains_key(&peer) {
-            tracing::info!(node = %cx.node(), group = %cx.group(),
+            crate::log::info!(node = %cx.node(), group = %cx.group(),
                 "node {peer} is new and runs another build, so it gets a snapshot in place of the log");
             self.joined_at.insert(peer, cx.raft.commit());
         }

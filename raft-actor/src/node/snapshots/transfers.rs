@@ -47,10 +47,10 @@ impl SnapshotTransfers {
     /// that peer that is in progress.
     pub(in crate::node) fn send(&mut self, streams: &StreamContext, order: SendSnapshotOrder) {
         let Some(file) = streams.snapshots.newest() else {
-            tracing::warn!(peer = %order.peer, "there is no snapshot to send");
+            crate::log::warn!(peer = %order.peer, "there is no snapshot to send");
             return streams.cannot_send_to(order.peer);
         };
-        tracing::info!(node = %streams.node, peer = %order.peer, position = %file.id().position,
+        crate::log::info!(node = %streams.node, peer = %order.peer, position = %file.id().position,
         bytes = file.id().size_bytes, "sends a snapshot");
         let sending = OutgoingTransfer::start(streams.clone(), order, file);
         self.sendings.insert(order.peer, sending);
@@ -76,7 +76,7 @@ impl SnapshotTransfers {
         // The core checks the term of complete snapshots (Figure 13, rule 1). Until then, this check keeps nodes that
         // do not lead from filling the disk. The leader is known from its heartbeats, which do not wait for snapshots.
         if !is_from_leader {
-            return tracing::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
+            return crate::log::debug!(%from, %term, "a chunk of a snapshot from a node that does not lead");
         }
         let start = || SnapshotReceiverHandle::start(streams.clone(), cx.address().recipient());
         self.reception.get_or_insert_with(start).accept_chunk(from, chunk, credit);

@@ -171,7 +171,7 @@ impl Speeds {
         let successor =
             leader_spread::choose_successor(cx, |voter| is_faster(voter, avoidable) && self.is_willing(cx, voter));
         if self.hand_over.is_due(successor.is_some(), cx.now) && own_speed.is_slow_now(cx) {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), sync = ?own.disk, apply = ?own.machine,
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), sync = ?own.disk, apply = ?own.machine,
                 to = successor.map(NodeId::get),
                 "this leader hands over, because its disk or its state machine is much slower than that of another voter");
             self.hand_over.record_attempt(cx.now);

@@ -201,13 +201,13 @@ impl MachineAlarm {
 
     fn may_propose(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, due: &DueAlarm) -> bool {
         if !queue.is_valid_command(&due.command) {
-            tracing::error!(node = %cx.node(), group = %cx.group(), bytes = due.command.len(),
+            crate::log::error!(node = %cx.node(), group = %cx.group(), bytes = due.command.len(),
                 "the command of the alarm is larger than the queue's limits allow; it is not written");
             return false;
         }
         let has_space = !disk_space::is_full(cx) || disk_space::may_use_last_space(cx, queue, &due.command);
         if !std::mem::replace(&mut self.has_reported_full_disk, !has_space) && !has_space {
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "the alarm of the state machine is due, but its command is not written until the disks have more space");
         }
         has_space && cx.raft.transfer_target().is_none() && !cx.condition.builds.holds_commands
@@ -232,7 +232,7 @@ impl MachineAlarm {
         let earlier_repeats = self.last.as_ref().map_or(0, |last| last.repeats);
         let repeats = self.last.as_ref().map_or(0, |last| last.repeats_of(&due, before));
         if repeats == REPEATS_MAX && earlier_repeats < repeats {
-            tracing::warn!(node = %cx.node(), group = %cx.group(), deadline = ?Duration::from_millis(due.deadline_ms),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(), deadline = ?Duration::from_millis(due.deadline_ms),
                 "the alarm of the state machine is due again after each of its commands, and is now written only ten times \
                  a second. Give a timer that sets itself a delay, let the command remove what is due, or implement \
                  alarms_due");

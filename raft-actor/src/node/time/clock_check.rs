@@ -92,7 +92,7 @@ impl ClockCheck {
         } else if cx.now >= self.warn_at {
             self.warn_at = cx.now.after(WARN_EVERY);
             let side = if ahead_ms > behind_ms { "ahead of" } else { "behind" };
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "this node's clock is {} s {side} that of its leader, node {leader}. The date stands still unless most voters' clocks agree, so \
                  correct the wrong clock now; see docs/operate/RECOVERY.md#a-wrong-date", offset.as_secs());
         }

@@ -207,7 +207,7 @@ impl ClockPoll {
         let seconds = OFFSET_MAX.as_secs();
         successors.retain(|voter| !cx.condition.builds.standbys.contains(voter));
         if let Some(successor) = self.hand_over.begin(cx, successors, self.election_timeout) {
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "this leader hands over to node {successor}, because its clock differs by more than {seconds} s from those of most \
                  voters. Correct this node's clock; see docs/operate/RECOVERY.md#a-wrong-date");
             cx.wake_group();
@@ -215,7 +215,7 @@ impl ClockPoll {
             cx.order(Order::HandOver(id, Some(successor)));
         } else if cx.now >= self.warn_at {
             self.warn_at = cx.now.after(WARN_EVERY);
-            tracing::warn!(node = %cx.node(), group = %cx.group(),
+            crate::log::warn!(node = %cx.node(), group = %cx.group(),
                 "the date stands still, and timers at dates wait, because at most half of the voters have a clock within {seconds} s of this \
                  leader's. If the group has no date yet, its commands wait too. Correct the clocks, and start the voters that are down; \
                  see docs/operate/RECOVERY.md#a-wrong-date");

@@ -55,10 +55,10 @@ impl CommandVersions {
             hold.check_at = cx.now.after(CHECK_EVERY);
             hold.checks += 1;
             if hold.checks == 1 {
-                tracing::info!(node = %cx.node(), group = %cx.group(),
+                crate::log::info!(node = %cx.node(), group = %cx.group(),
                     "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);
             } else if hold.checks.is_multiple_of(WARN_EVERY) {
-                tracing::warn!(node = %cx.node(), group = %cx.group(),
+                crate::log::warn!(node = %cx.node(), group = %cx.group(),
                     "this host holds the upgrade back, because one of its groups has not finished its replay. See raftctl groups");
             }
         }

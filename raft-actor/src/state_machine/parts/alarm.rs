@@ -63,7 +63,7 @@ pub(crate) fn due_alarm<S: StateMachine>(
             encode_command(command, out)
         });
         let unusable =
-            |error: &_| tracing::error!(%error, "the command of the alarm cannot be encoded; it is not written");
+            |error: &_| crate::log::error!(%error, "the command of the alarm cannot be encoded; it is not written");
         let command = framed.inspect_err(unusable).ok()?;
         let wanted = machine.alarms_due(time).saturating_add((const { S::HOOKS.dates_due })(machine, ctx));
         let copies = wanted.min(COPIES_MAX).min(COPIES_BYTES_MAX / command.len()).max(1);
@@ -80,7 +80,7 @@ pub(crate) fn due_alarm<S: StateMachine>(
 /// The user's code borrows the state immutably here, so a panic in it cannot have changed the state.
 fn catch_alarm_panic<T>(ask: impl FnOnce() -> Option<T>) -> Option<T> {
     contain_panic(ask).unwrap_or_else(|panic| {
-        tracing::error!(message = panic_message(&*panic), "the state machine panicked in alarm; no alarm is set");
+        crate::log::error!(message = %panic_message(&*panic), "the state machine panicked in alarm; no alarm is set");
         None
     })
 }

@@ -170,7 +170,7 @@ impl ApplyLimit {
         self.may_be_stored = true;
         self.is_current = stored.is_ok();
         if let Err(error) = stored {
-            tracing::warn!(%error, "this member cannot record how far it has applied its log");
+            crate::log::warn!(%error, "this member cannot record how far it has applied its log");
         }
     }
 }

@@ -153,14 +153,14 @@ impl NoteWriter {
         };
         let note = file.as_deref().and_then(|file| ApplyNote::read_from(file, directory)).unwrap_or_default();
         if let Some(LogPosition { index, .. }) = note.unfinished {
-            tracing::warn!(%node, %group, %index,
+            crate::log::warn!(%node, %group, %index,
                 "the last run of this node has not finished entry {index}. That is normal after a kill. If apply fails, aborts or hangs \
                 there at every start, correct the build, or drop the entry: raftctl recover --fatal-entry");
         }
         if let Some(noted) = file.as_deref().and_then(HandlerNotes::take_unfinished) {
             let name = noted.lines().next().unwrap_or_default();
             let id_of_all = (name != noted).then(|| handler_id(name));
-            tracing::warn!(%node, %group, id_of_all, remedy = Remedy::FailHandler.logged(),
+            crate::log::warn!(%node, %group, id_of_all, remedy = Remedy::FailHandler.logged(),
                 "the last run of this node has ended while it rehearsed {name}. That is normal after a kill. If this handler aborts or \
                 hangs again, correct the build, or let it fail: start all members with the option fail_handler {}; see \
                 docs/operate/RECOVERY.md#a-handler-that-aborts-or-hangs-in-a-supervised-program", handler_id(&noted));

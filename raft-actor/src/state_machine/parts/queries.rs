@@ -36,7 +36,7 @@ pub(crate) fn topic_of<S: StateMachine>(machine: &S, query: &[u8]) -> Option<u64
 pub(crate) fn run_query<A>(query: impl FnOnce() -> A) -> Result<A, Failure> {
     // `query` borrows the state immutably, so a panic in it cannot have changed the state.
     contain_panic(query).map_err(|panic| {
-        tracing::error!(message = panic_message(&*panic), "the state machine panicked on a query");
+        crate::log::error!(message = %panic_message(&*panic), "the state machine panicked on a query");
         Failure::QueryPanicked
     })
 }

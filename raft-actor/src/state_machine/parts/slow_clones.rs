@@ -37,7 +37,7 @@ impl SlowClones {
         let took = self.clock.now().since(began);
         if took >= SLOW && self.warns_at.get() <= began {
             self.warns_at.set(began.after(REPORTED_FOR));
-            tracing::warn!(
+            crate::log::warn!(
                 state = self.state,
                 ?took,
                 "a clone of the state is slow, and all calls wait for it. Keep large maps in a raft_actor::collections::StateMap, whose \

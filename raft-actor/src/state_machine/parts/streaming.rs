@@ -61,7 +61,7 @@ pub(crate) fn stream(
         let written = contain_panic(|| write_snapshot(&mut writer, header, &mut fill));
         let written = written.unwrap_or_else(|panic| Err(io::Error::other(panicked("save", &*panic))));
         if let Err(error) = &written {
-            tracing::warn!(%error, "a backup was not written to its end");
+            crate::log::warn!(%error, "a backup was not written to its end");
             if !writer.has_failed() {
                 on_flaw(error.to_string());
             }

@@ -216,7 +216,7 @@ impl<S: StateMachine> MachineRunner<S> {
             self.state.covered.position = kept;
             self.halt_at(Fault::of_panic(index));
         } else {
-            tracing::error!(%index, %message, "the state machine panicked in apply; this group stops");
+            crate::log::error!(%index, %message, "the state machine panicked in apply; this group stops");
             self.stop(StopReason::ApplyPanicked { index, message });
         }
     }
@@ -224,7 +224,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
 fn warn_if_slow(through: LogIndex, entries: usize, took: Duration) {
     if took >= SLOW {
-        tracing::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
+        crate::log::warn!(%through, entries, ?took, "the state machine is slow: all later commands and queries wait for it. \
             Let apply do less at a time, and nothing that waits");
     }
 }

@@ -163,7 +163,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Runs all commands through the switch at this index, which has named this member.
     pub(super) fn replay_through(&mut self, index: LogIndex) {
         if matches!(&self.service, ServiceState::Standby(progress) if progress.may_replay()) && self.applied() < index {
-            tracing::warn!(
+            crate::log::warn!(
                 "this node runs the commands of entries {} to {index} with another build than the one that has answered them, as it was \
                  told to",
                 self.applied().next()
@@ -180,7 +180,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let EntryError::CannotPass(entry) = error else { return false };
         let skips = self.is_in_accepted_replay() && entry.cause == FaultCause::Undecodable;
         if skips {
-            tracing::warn!(
+            crate::log::warn!(
                 "the accepted replay leaves out entry {}, because this build does not know its command",
                 entry.index
             );

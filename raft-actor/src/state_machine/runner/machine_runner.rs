@@ -176,7 +176,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Stops the group because the state machine's own storage failed.
     pub(super) fn fail(&mut self, error: MachineError) {
-        tracing::error!(%error, "the state machine cannot go on; this group stops");
+        crate::log::error!(%error, "the state machine cannot go on; this group stops");
         self.stop(StopReason::Machine(Arc::new(error)));
     }
 

@@ -103,18 +103,18 @@ pub(crate) struct MachineReportRecipients {
 
 impl MachineReportRecipients {
     pub(crate) fn restored(&self, position: LogPosition) {
-        tracing::info!(%position, "a snapshot was loaded");
+        crate::log::info!(%position, "a snapshot was loaded");
         self.snapshots.do_send(SnapshotDone::Restored(position));
     }
 
     pub(crate) fn report_snapshot_outcome(&self, outcome: Result<SnapshotMeta, SnapshotError>) {
         let news = match outcome {
             Ok(meta) => {
-                tracing::debug!(position = %meta.position, "a snapshot was taken");
+                crate::log::debug!(position = %meta.position, "a snapshot was taken");
                 SnapshotDone::Taken(Box::new(meta))
             }
             Err(error) => {
-                tracing::error!(%error, "no snapshot could be taken; the log grows until one can");
+                crate::log::error!(%error, "no snapshot could be taken; the log grows until one can");
                 SnapshotDone::Failed(Arc::new(error))
             }
         };

@@ -59,7 +59,7 @@ impl PendingRequests {
             return;
         }
         let Some(line) = self.line.as_ref() else { return };
-        tracing::info!(node = %line.connection.node, "no answer for a while; asking another node");
+        crate::log::info!(node = %line.connection.node, "no answer for a while; asking another node");
         line.connection.close_if_silent(self.options.patience, now);
         // The requests may just take long. But it is of no use to wait for longer than their callers do.
         let requests = self.flights.values().flat_map(|flight| flight.requests.iter().flatten());

@@ -130,7 +130,7 @@ impl Task {
                 return Ok(!status.lacks_scan && stored.history == history);
             }
             if !self.progress.has_warned_of_foreign_rows.swap(true, Ordering::Relaxed) {
-                tracing::warn!(
+                crate::log::warn!(
                     shard,
                     event = self.mirror.event,
                     "a mirror waits, because its rows are from another cluster or from before a restore. Save the rows that this \
@@ -174,7 +174,7 @@ impl Task {
         let may_scan = |status: MirrorStatus| {
             let may_scan = status.is_unused || status.has_events || status.version >= own_version;
             if !may_scan {
-                tracing::info!(
+                crate::log::info!(
                     shard,
                     event,
                     "a mirror waits for its first event, or until the cluster uses version {own_version}"
@@ -247,7 +247,7 @@ impl Task {
                 Either::Left((Ok(batch), _)) => self.store_events(stored, batch.ok_or(UNEXPECTED)?).await?,
                 Either::Left((Err(FollowError::Read(error)), _)) => return Err(error.into()),
                 Either::Left((Err(FollowError::Compacted(_)), _)) => {
-                    tracing::warn!(shard, event, "a mirror may have missed changes, so a scan replaces its rows");
+                    crate::log::warn!(shard, event, "a mirror may have missed changes, so a scan replaces its rows");
                     return Ok(());
                 }
             }

@@ -45,9 +45,9 @@ pub(crate) async fn watch(router: &Router) {
         let is_worse_off = has_failed_before && !unreached.is_subset(&affected_hosts(router));
         let was_worse_off = std::mem::replace(&mut router.health.lock().is_behind_wrong_mtu, is_worse_off);
         if is_worse_off && !was_worse_off {
-            tracing::warn!(node = %router.node, "this host is not ready: {ADVICE}");
+            crate::log::warn!(node = %router.node, "this host is not ready: {ADVICE}");
         } else if was_worse_off && !has_failed {
-            tracing::info!(node = %router.node, "the large packets of this host arrive again");
+            crate::log::info!(node = %router.node, "the large packets of this host arrive again");
         }
         router.sleep(router.election_timeout() * if has_failed { PATIENCE } else { 1 }).await;
     }

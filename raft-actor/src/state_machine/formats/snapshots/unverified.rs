@@ -78,7 +78,7 @@ impl SnapshotStore {
                     lock(&self.shared.unverified).push(UnverifiedFile { file, flaw });
                 }
                 Ok(_) | Err(SnapshotError::Damaged { .. }) => {
-                    tracing::warn!(path = %path.display(), "an unverified snapshot is damaged, so this node removes it");
+                    crate::log::warn!(path = %path.display(), "an unverified snapshot is damaged, so this node removes it");
                     disk.remove(&path).map_err(io_error("remove", &path))?;
                 }
                 Err(error) => return Err(error),
@@ -98,7 +98,7 @@ impl SnapshotStore {
         let error = source.to_string().chars().take(ERROR_CHARS_MAX).collect();
         let flaw = Flaw { release, has_other_values: !is_undecodable(source), error };
         if let Err(error) = self.copy_with_flaw(failed, flaw) {
-            tracing::warn!(%error, "a state that cannot be read back is not stored for the next build either");
+            crate::log::warn!(%error, "a state that cannot be read back is not stored for the next build either");
         }
     }
 

@@ -202,12 +202,12 @@ impl ReturnToStop<'_> {
         let entries = self.wrong;
         let index = machine.covered().position.index;
         if self.record.follows_other_build() {
-            tracing::warn!(
+            crate::log::warn!(
                 "this build applies {entries} differently than they were applied before. The node continues from the state with which it \
                  stopped at entry {index}, so the change acts on later commands only. Loading that state has reset any field that serde skips"
             );
         } else {
-            tracing::warn!(
+            crate::log::warn!(
                 "the same executable applies {entries} differently than before, so apply depends on a clock, a random number, a setting or \
                  the order of a HashMap. Correct that, because after a crash this node would serve nothing. It continues from the state \
                  with which it stopped at entry {index}. Loading that state has reset any field that serde skips"
@@ -262,7 +262,7 @@ pub(crate) fn warn_of_large_state() {
 }
 
 pub(crate) fn warn_of_unsaved_state(why: &dyn Display) {
-    tracing::warn!(
+    crate::log::warn!(
         "the state of this stop is not stored: {why}. The next start replays the log, and stops if a changed build gets another \
          result. To avoid that, take a snapshot before you stop"
     );

@@ -213,7 +213,7 @@ fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn
         if let Err(error) = &hash
             && node.is_running()
         {
-            tracing::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
+            crate::log::warn!(%index, %error, "the digest of the state cannot be computed, so this member is not compared");
         }
         let cost = pause + clock.now().since(began);
         match &hash {

@@ -33,7 +33,7 @@ pub(super) fn advise_on_loss_after_edit(name: &str) -> String {
 }
 
 pub(super) fn warn_of_emptied_database() {
-    tracing::warn!(
+    crate::log::warn!(
         "the database was emptied, and this build fills it from the log by its own rules, so the results of past commands may change. This \
          node runs for development, and continues. A node in production would refuse that"
     );
@@ -41,7 +41,7 @@ pub(super) fn warn_of_emptied_database() {
 
 /// `problem`: why the state of the stop is of no use, if there is one.
 pub(super) fn warn_of_edit(entries: WrongEntries, problem: Option<String>) {
-    tracing::warn!(
+    crate::log::warn!(
         problem,
         "the replay of {entries} gives another state than before, so the results of past commands have changed. This node runs for \
          development, and continues with the new results. A node in production would refuse them"

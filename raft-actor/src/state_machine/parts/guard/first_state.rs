@@ -37,7 +37,7 @@ impl FirstStateStep<'_> {
         let has_same_digest = has_digest(machine, first.digest);
         if has_same_digest || (is_same_build && !self.setup.rules.is_strict) {
             if !has_same_digest {
-                tracing::warn!(
+                crate::log::warn!(
                     "this node's first state differs from the one in the log, although the executable is the same. This program is not \
                     strict, so the node keeps its own"
                 );
@@ -46,7 +46,7 @@ impl FirstStateStep<'_> {
             self.record.keep_first_state();
             return Ok(());
         }
-        tracing::warn!(
+        crate::log::warn!(
             "this build has another first state than the one with which the group began. The node continues from \
             the one in the log; to change the state, write a command"
         );

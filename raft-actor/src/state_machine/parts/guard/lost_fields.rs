@@ -206,7 +206,7 @@ impl LossWatch {
     }
 
     fn give_up(&mut self, mut fields: BTreeSet<String>) {
-        tracing::warn!("this node gives up the values of the stored {}, as it was told to", name_fields(&fields));
+        crate::log::warn!("this node gives up the values of the stored {}, as it was told to", name_fields(&fields));
         self.given_up.append(&mut fields);
     }
 

@@ -505,7 +505,7 @@ impl RecordFile {
     /// Warns of the edits of nested actors that have no effect.
     pub(crate) fn note_actors(&mut self, own: &OwnActors) {
         let Some(earlier) = self.found.actors.replace(own.versions()) else { return };
-        own.warnings(&earlier).iter().for_each(|warning| tracing::warn!("{warning}"));
+        own.warnings(&earlier).iter().for_each(|warning| crate::log::warn!("{warning}"));
     }
 
     /// Returns what the judgement of the start needs.
@@ -563,7 +563,7 @@ impl EarlierStates {
     /// The callers rescue data from a failing disk, so a record that cannot be read only causes a warning.
     pub(crate) fn read(disk: &dyn Disk, path: &Path, group: GroupId, directory: DirectoryId) -> Self {
         let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_else(|error| {
-            tracing::warn!(%group, %error, "the state record cannot be read, so nothing checks that a replay gives the earlier results");
+            crate::log::warn!(%group, %error, "the state record cannot be read, so nothing checks that a replay gives the earlier results");
             None
         });
         let mut record = match record {
@@ -579,7 +579,7 @@ impl EarlierStates {
 }
 
 fn warn_of_failed_store(error: &dyn Display) {
-    tracing::warn!(%error, "this member cannot record its state, so its next replay is checked only up to an earlier entry");
+    crate::log::warn!(%error, "this member cannot record its state, so its next replay is checked only up to an earlier entry");
 }
 
 #[cfg(test)]

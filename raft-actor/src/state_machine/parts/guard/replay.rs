@@ -360,20 +360,20 @@ impl ReplayStep<'_> {
                 }
             }
             Decision::Refuse => return Err(self.refuse(machine, replay, None, problem)),
-            Decision::ContinueUnchecked => tracing::warn!(
+            Decision::ContinueUnchecked => crate::log::warn!(
                 problem,
                 "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
                 it covers other fields or bytes than in the earlier build"
             ),
-            Decision::ContinueAfterRollback => tracing::warn!(
+            Decision::ContinueAfterRollback => crate::log::warn!(
                 "the build that this node has run last has applied {entries} differently. This build has answered these commands, so the \
                  node continues with its results"
             ),
             Decision::ContinueAsAccepted if self.setup.rules.accepts_any_replay => warn_of_edit(entries, problem),
-            Decision::ContinueAsAccepted => tracing::warn!(
+            Decision::ContinueAsAccepted => crate::log::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
             ),
-            Decision::ContinueLeniently => tracing::warn!(
+            Decision::ContinueLeniently => crate::log::warn!(
                 "the replay of {entries} gives another state than before: apply is not deterministic. This program is \
                 not strict, so the node continues; see docs/guide/STATE_MACHINES.md#what-the-library-catches"
             ),
@@ -459,14 +459,14 @@ fn is_replay_accepted(setup: &GuardSetup, record: &Record) -> bool {
 }
 
 fn warn_of_unrecorded(from: LogIndex, through: LogIndex) {
-    tracing::warn!(
+    crate::log::warn!(
         "this node has replayed entries {from} to {through}, for which it has recorded no state. If a build with another apply has run \
         before, their results have changed"
     );
 }
 
 fn warn_of_rename(index: LogIndex) {
-    tracing::warn!(
+    crate::log::warn!(
         "the state at entry {index} had values in a field that this build lacks, and has a new field now. If the field was renamed, \
         its results are not checked, and may have changed: start the earlier build before a snapshot replaces the log, \
         and give the field #[serde(rename = \"old name\")] in the new one"

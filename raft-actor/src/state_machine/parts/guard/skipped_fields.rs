@@ -50,12 +50,12 @@ impl SkippedFields {
 
 fn warn(place: &dyn Display, name: &str) {
     if is_rounded(name) {
-        tracing::warn!(
+        crate::log::warn!(
             "{place} has a value for the field `{name}`. {ADVICE}. Otherwise the exact value is gone with the next snapshot"
         );
         return;
     }
-    tracing::warn!(
+    crate::log::warn!(
         "{place} has a value for the field `{name}`, which this build does not read. If the field was renamed or moved, keep its \
          stored name, as with #[serde(rename = \"{name}\")]. If it is new, upgrade this node. Otherwise the value is gone with the next snapshot"
     );

@@ -31,7 +31,7 @@ impl StabilityTest<'_> {
     pub(crate) fn run(&self, copy: Option<Box<dyn AnyState>>, hash: &mut StateHash) {
         let Some(mut copy) = copy else { return };
         if let (Err(error), _) = Unread::during(|| self.compare_loads(&mut *copy, hash)) {
-            tracing::debug!(%error, "the stability of the digest cannot be tested");
+            crate::log::debug!(%error, "the stability of the digest cannot be tested");
         }
     }
 
@@ -56,7 +56,7 @@ impl StabilityTest<'_> {
 }
 
 pub(super) fn warn_of_unstable_digest() {
-    tracing::warn!(
+    crate::log::warn!(
         "equal states have different digests, probably because a HashMap or a HashSet is saved through a Vec. So a state in which only \
          the order of a list is wrong is not found. Sort that list before it is saved, or use a BTreeMap"
     );

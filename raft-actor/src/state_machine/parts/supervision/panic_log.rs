@@ -86,22 +86,23 @@ impl PanicLog {
 
     fn log(&self, RecordedPanic { text, place, is_in_rehearsal, backtrace }: RecordedPanic) {
         let line = format!("the state machine panicked at {place}: {text:?}");
-        if is_in_rehearsal {
-            // The leader logs this panic together with the name of its handler.
-            print_without_subscriber(&line);
-        } else {
-            log_error(&line);
+        // The leader logs a panic of a rehearsal together with the name of its handler.
+        if !is_in_rehearsal {
+            crate::log::error!("{line}");
         }
+        print_without_subscriber(&line);
         let Some(backtrace) = backtrace else { return };
         let exists = self.exists.clone();
         let log_backtrace = move || {
-            log_error(&format!("the first panic at {place}, {text:?}, has this backtrace:\n{backtrace}"));
+            let lines = format!("the first panic at {place}, {text:?}, has this backtrace:\n{backtrace}");
+            tracing::error!(target: crate::log::BACKTRACE_TARGET, "{lines}");
+            print_without_subscriber(&lines);
             drop(exists);
         };
         if !self.may_start_threads {
             log_backtrace();
         } else if let Err(error) = spawn_detached("raft-backtrace", Box::new(log_backtrace)) {
-            tracing::warn!(%error, "the backtrace of a panic is missing, because no thread could be started for it");
+            crate::log::warn!(%error, "the backtrace of a panic is missing, because no thread could be started for it");
         }
     }
 }
@@ -143,11 +144,6 @@ fn belongs_to_program(info: &PanicHookInfo<'_>) -> bool {
     verdict.ok().flatten().unwrap_or_else(|| !is_rehearsing())
 }
 
-fn log_error(line: &str) {
-    tracing::error!("{line}");
-    print_without_subscriber(line);
-}
-
 /// Without a subscriber, a panic still belongs on standard error. A test captures `eprintln!`, which panics if the reader has exited.
 fn print_without_subscriber(line: &str) {
     if !tracing::enabled!(tracing::Level::ERROR) {
@@ -158,7 +154,7 @@ fn print_without_subscriber(line: &str) {
 /// Warns if a panic ends this process, because the library then contains no panic.
 pub(crate) fn warn_if_panics_abort(panics_abort: bool) {
     if panics_abort {
-        tracing::warn!(
+        crate::log::warn!(
             "this program was built with panic = \"abort\", so every panic ends its process, and supervision cannot catch one. A call \
              that panics is retried at the next leader, and can end a majority of the nodes. Remove that setting from the profile"
         );

@@ -114,7 +114,7 @@ impl Rehearser {
     fn report_failed_fork(&mut self, (text, place): CaughtPanic, now: Time) {
         if self.reports_failed_fork_at <= now {
             self.reports_failed_fork_at = now.after(REPORTED_FOR);
-            tracing::error!(panic = ?format!("{text:.1000}"), place,
+            crate::log::error!(panic = ?format!("{text:.1000}"), place,
                 "a clone of the state has panicked, so commands are not rehearsed, and a panic in apply halts all members. Correct it");
         }
     }

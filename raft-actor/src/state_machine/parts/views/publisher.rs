@@ -71,7 +71,7 @@ impl<S: StateMachine> ViewPublisher<S> {
         // `view` borrows the state machine immutably, so a panic in it cannot have changed the state.
         let view = contain_panic(|| machine.view()).unwrap_or_else(|panic| {
             let message = panic_message(&*panic);
-            tracing::error!(message, "the state machine panicked in view; without one, its actor answers all reads");
+            crate::log::error!(%message, "the state machine panicked in view; without one, its actor answers all reads");
             None
         });
         let Some(view) = view else { return self.withdraw() };
