@@ -5,7 +5,8 @@
 
 use rusqlite::{Connection, Error, Result, ffi};
 
-use crate::errors::{error, may_be_local};
+use crate::errors::{error, may_be_local, refusal};
+use crate::guard::is_library_table;
 
 /// A table that has rows of its own, which a virtual table has not.
 pub(crate) struct Table {
@@ -122,6 +123,17 @@ pub(crate) fn check_tables(db: &Connection, flags: &[String], is_chosen: &dyn Fn
         return Err(error(ffi::SQLITE_ERROR, format!("{name} is not valid: {reason}{hint}")));
     }
     Ok(())
+}
+
+/// Checks that no foreign key refers to a table of the library.
+pub(crate) fn check_parents(db: &Connection) -> Result<()> {
+    let parents = "SELECT key.\"table\" FROM main.sqlite_schema, temp.pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
+    match texts(db, parents)?.into_iter().find(|parent| is_library_table(parent)) {
+        Some(parent) => {
+            Err(refusal(format!("the table {parent} belongs to the library, so no foreign key can refer to it")))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Describes the first row that refers to a missing one, if there is any.

@@ -8,8 +8,8 @@ use std::io;
 
 use crate::Sqlite;
 use crate::exchange::UNKNOWN_SCRIPT;
+use crate::scripts::{is_same_script, refuse_down_part, warn_of_long_comment};
 use crate::settings::applied_migrations;
-use crate::sql_text::is_same_script;
 
 impl Sqlite {
     /// Compares this build's schema with the recorded one. A database without a record adopts it, as does one that no leader has begun.
@@ -29,11 +29,10 @@ impl Sqlite {
 
     pub(crate) fn check_migrations(&self) -> io::Result<()> {
         let applied = applied_migrations(self.writer.db()).map_err(|error| self.damage.describe(error))?;
-        let words = |script| str::trim_start_matches(script, '\u{feff}').split_whitespace();
         if let Some(at) = applied
             .iter()
             .zip(&self.own.migrations)
-            .position(|(applied, listed)| applied != UNKNOWN_SCRIPT && words(applied).ne(words(listed)))
+            .position(|(applied, listed)| applied != UNKNOWN_SCRIPT && !is_same_script(applied, listed))
         {
             return Err(io::Error::other(format!(
                 "migration {} of this build is not the one that the database has had. List that one again, and add new migrations at the \
@@ -54,6 +53,13 @@ impl Sqlite {
                 applied.len(),
                 self.own.migrations.len()
             )));
+        }
+        for (number, script) in (1..).zip(&self.own.migrations) {
+            let name = format!("migration {number}");
+            warn_of_long_comment(&name, script);
+            if number > applied.len() {
+                refuse_down_part(&name, script)?;
+            }
         }
         Ok(())
     }

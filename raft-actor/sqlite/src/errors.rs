@@ -26,7 +26,8 @@ use serde::{Deserialize, Serialize};
 ///
 /// # Schemas and migrations
 /// A schema or a [migration](crate::Sqlite::with_migrations) may contain temporary tables. It may also contain `BEGIN`, `COMMIT` and a
-/// `PRAGMA` such as `journal_mode`, which the library skips. So the schema may be the output of `.dump`. `PRAGMA foreign_keys` works
+/// `PRAGMA` such as `journal_mode`, which the library skips. So the schema may be the output of `.dump` or `.schema`.
+/// `PRAGMA foreign_keys` works
 /// there, and the keys are checked at the end. After a migration, that check reads the tables that the script has written or altered,
 /// and the child tables of those that may have lost a key.
 ///
@@ -38,7 +39,7 @@ use serde::{Deserialize, Serialize};
 ///
 /// The migration passes if a later one, which is applied together with it, removes the part again. A migration may also keep, rename
 /// and rebuild tables that already have such parts. A foreign key or a trigger may name a missing table, as in plain SQLite, because a
-/// later migration may create that table.
+/// later migration may create that table. An [import](crate::import) refuses the same parts, and a new member warns of them in its schema.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub struct SqlError {

@@ -8,10 +8,12 @@ use raft_actor::backup::{self, BackupFile};
 use rusqlite::{Connection, OpenFlags, Result};
 use tempfile::TempDir;
 
-use crate::catalog::{self, has_table, quote};
+use crate::catalog::{self, Table, has_table, quote};
 use crate::connection::open_plain;
 use crate::errors::{refusal, unless_refused};
-use crate::guard::MIGRATIONS_TABLE;
+use crate::guard::{MIGRATIONS_TABLE, is_library_table};
+use crate::rules::find_full_tables;
+use crate::schema_changes::{Schema, find_added_defect};
 use crate::settings::{CREATE_RECORDS, Settings, applied_migrations};
 use crate::snapshots::{open_scratch, vacuum_into};
 
@@ -29,7 +31,9 @@ const MIGRATIONS_MAX: u32 = 100_000;
 /// because the cluster runs all others. For any other file, use [`import_migrated`].
 ///
 /// # Errors
-/// If the database is damaged, breaks a foreign key or needs an extension, or lists no migrations. Also if `backup` exists, or cannot be written.
+/// If the file is empty or damaged, breaks a foreign key, needs an extension, or lists no migrations. Also if it has a part that
+/// [a migration may not add](crate::SqlError#schemas-and-migrations), or a table with a name of the library.
+/// Also if `backup` exists, or cannot be written.
 pub fn import(database: impl AsRef<Path>, backup: impl AsRef<Path>, cluster: &str) -> io::Result<()> {
     import_file(database.as_ref(), backup.as_ref(), cluster, None)
 }
@@ -64,6 +68,9 @@ fn import_file(database: &Path, backup: &Path, cluster: &str, migrations: Option
     let compact = place.path().join("compact");
     let write_copies = || {
         let source = open_plain(database, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        if source.query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))? == 0 {
+            return Err(refusal("it is empty, as after a failed copy. Name the file that has the database"));
+        }
         vacuum_into(&source, &whole)?;
         let db = open_scratch(&whole)?;
         check_importable(&db)?;
@@ -128,12 +135,44 @@ fn check_importable(db: &Connection) -> Result<()> {
     if report != "ok" {
         return Err(refusal(format!("PRAGMA integrity_check finds: {report}")));
     }
+    if let Some(defect) = find_defect(db)? {
+        return Err(refusal(format!("{defect}. Change that in a copy of the file with sqlite3, and import the copy")));
+    }
     match catalog::find_broken_key(db)? {
         Some(broken) => Err(refusal(format!(
             "{broken}, and a cluster enforces foreign keys. PRAGMA foreign_key_check lists all such rows"
         ))),
         None => Ok(()),
     }
+}
+
+/// Says why a migration could not have made this database, because commands could not use it.
+fn find_defect(db: &Connection) -> Result<Option<String>> {
+    if let Some(name) = find_taken_name(db)? {
+        return Ok(Some(format!("the name {name} belongs to the library")));
+    }
+    catalog::check_schema(db, &[])?;
+    catalog::check_parents(db)?;
+    if let Some(table) = find_full_tables(db, catalog::table_names(db)?)?.first() {
+        return Ok(Some(format!(
+            "{table} has the rowid {}, after which SQLite would pick its ids at random",
+            i64::MAX
+        )));
+    }
+    find_added_defect(db, &Schema::new())
+}
+
+/// Returns a table of the application that has a name of the library. The file of a member has the library's own tables.
+fn find_taken_name(db: &Connection) -> Result<Option<String>> {
+    let own = Connection::open_in_memory()?;
+    own.execute_batch(CREATE_RECORDS).and_then(|()| Settings::create_tables(&own))?;
+    let names = catalog::texts(db, "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")?;
+    for name in names.into_iter().filter(|name| is_library_table(name)) {
+        if Table::read(db, &name)?.columns != Table::read(&own, &name)?.columns {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
 }
 
 /// Extends the list of applied migrations to `count`.

@@ -5,32 +5,32 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use raft_actor::internal::Rollback;
 use raft_actor::revision;
 use raft_actor::state_machine::{DamageReporter, MachineStart, Preamble, PreambleOutcome, Reader};
 use raft_actor::{ApplyContext, Digest, OnDisk, Records, Snapshot, StateMachine};
-use rusqlite::{Connection, OpenFlags, OptionalExtension, Result, ffi};
+use rusqlite::{Connection, OptionalExtension, Result, ffi};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::calls::Callable;
-use crate::connection::open_plain;
 use crate::damage::DamageWatch;
 use crate::errors::{Failure, error};
-use crate::functions::Moment;
+use crate::first_database::create_if_empty;
 use crate::guard::{Mode, flags_in, turns_keys_off};
 use crate::old_rules::{self, RuleSet};
 use crate::own_files::OwnFiles;
-use crate::preambles::{check_keys, create, millis, unix_ms};
+use crate::preambles::{check_keys, millis};
 use crate::purge::PurgeState;
 use crate::readers::Readers;
 use crate::rules::Transaction;
+use crate::scripts::{warn_of_long_comment, without_internal_tables};
 use crate::settings::{Note, Settings, applied_migrations};
 use crate::space::Space;
 use crate::writer::{Plan, Setup, Writer};
-use crate::{Function, Rows, SqlError, Statement, catalog, digest};
+use crate::{Function, Rows, SqlError, Statement, digest};
 
 pub(crate) const FILE: &str = "state.db";
 pub(crate) const WAL_FILE: &str = "state.db-wal";
@@ -91,6 +91,8 @@ impl Sqlite {
     /// elsewhere, which has to be [imported](crate::import), or if it has recorded another schema. The error then has the recorded
     /// text. White space and comments do not count.
     pub fn open(directory: impl Into<PathBuf>, schema: &str) -> io::Result<Self> {
+        let schema = &without_internal_tables(schema);
+        warn_of_long_comment("the schema", schema);
         let directory = std::path::absolute(directory.into())?;
         fs::create_dir_all(directory.join(COPIES))?;
         let mut files = OwnFiles::lock(&directory)?;
@@ -137,9 +139,10 @@ impl Sqlite {
     /// says what a script may contain.
     ///
     /// # Errors
-    /// If the database has had more scripts, or another one under one of these numbers. White space does not count.
+    /// If the database has had more scripts, or another one under one of these numbers. Comments and the white space between words do not
+    /// count. Also if a script that it has not had contains statements behind `-- +goose Down`, `-- +migrate Down` or `-- migrate:down`.
     pub fn with_migrations(mut self, scripts: impl IntoIterator<Item = impl AsRef<str>>) -> io::Result<Self> {
-        self.own.migrations = scripts.into_iter().map(|script| script.as_ref().to_owned()).collect();
+        self.own.migrations = scripts.into_iter().map(|script| without_internal_tables(script.as_ref())).collect();
         self.check_migrations()?;
         self.note_pending_migration();
         Ok(self)
@@ -379,29 +382,6 @@ fn keep_temporary_files_in(directory: &Path) -> Result<()> {
     match directory.to_str() {
         Some(directory) if !is_chosen => db.pragma_update(None, "temp_store_directory", directory),
         _ => Ok(()),
-    }
-}
-
-fn create_if_empty(file: &Path, schema: &str, damage: &DamageWatch) -> io::Result<()> {
-    let look = || {
-        let db = open_plain(file, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
-        Ok((catalog::has_table(&db, "raft_records")?, db.prepare("SELECT 1 FROM sqlite_schema")?.exists([])?))
-    };
-    match look().map_err(|error| damage.describe(error))? {
-        (true, _) => Ok(()),
-        (false, true) => Err(io::Error::other(format!(
-            "{} is a database from outside of the cluster, whose rows the other members would lack. Move it away, and import it with \
-             raft-sqlite; see docs/guide/DATABASES.md#import-and-export",
-            file.display()
-        ))),
-        (false, false) => {
-            #[expect(clippy::disallowed_methods, reason = "the first leader's schema replaces this database")]
-            let moment = Moment { unix_ms: unix_ms(SystemTime::now()), seed: rand::random(), index: 0 };
-            create(file, schema, moment, false).map_err(|failure| match failure {
-                Failure::Refused(error) => io::Error::other(format!("the schema is refused: {error}")),
-                Failure::Local(error) => damage.describe(error),
-            })
-        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::catalog::{self, Table};
 use crate::connection::{GuardedConnection, Hooks, RESULT_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::errors::{Cause, SqlError, error, may_be_local, refusal, unless_refused};
 use crate::functions::DATE_FUNCTIONS;
-use crate::guard::{Mode, StatementFacts, is_library_table};
+use crate::guard::{Mode, StatementFacts};
 use crate::large_values::RUNNING;
 use crate::schema_changes::{self, Schema, changed_tables, read_schema};
 use crate::sql_text::first_letters;
@@ -343,12 +343,7 @@ impl<'a> Transaction<'a> {
         let is_changed = |table: &str| changed.as_ref().is_none_or(|changed| changed.contains(table));
         if self.has_changed_schema {
             catalog::check_tables(db, &[lasting_flags, &self.flags].concat(), &is_changed)?;
-            let parents = "SELECT key.\"table\" FROM main.sqlite_schema, temp.pragma_foreign_key_list(name, 'main') AS key WHERE type = 'table' AND rootpage > 0";
-            if let Some(parent) = catalog::texts(db, parents)?.into_iter().find(|parent| is_library_table(parent)) {
-                return Err(refusal(format!(
-                    "the table {parent} belongs to the library, so no foreign key can refer to it"
-                )));
-            }
+            catalog::check_parents(db)?;
         }
         if self.connection.hooks.lock().inputs.has_read_clock { self.check_uses_of_clock(&is_changed) } else { Ok(()) }
     }

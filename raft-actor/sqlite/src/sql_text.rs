@@ -1,4 +1,5 @@
-//! Reads the words of a statement, for the questions that SQLite does not answer.
+//! Reads the words of a statement, for the questions that SQLite does not answer. The outcome of commands depends on these
+//! answers, so they must not change.
 
 /// Returns the words, quoted texts and signs of SQL, without its comments. A doubled quote splits its text in two.
 fn tokens(mut sql: &str) -> impl Iterator<Item = &str> {
@@ -17,18 +18,6 @@ fn tokens(mut sql: &str) -> impl Iterator<Item = &str> {
         Some(token)
     };
     std::iter::from_fn(next).filter(|token| !token.starts_with("--") && !token.starts_with("/*"))
-}
-
-/// Returns whether two scripts differ only in white space, in comments, and in the semicolons at their ends.
-pub(crate) fn is_same_script(one: &str, other: &str) -> bool {
-    fn words(script: &str) -> Vec<&str> {
-        let mut words = Vec::from_iter(tokens(script.trim_start_matches('\u{feff}')));
-        while words.last() == Some(&";") {
-            words.pop();
-        }
-        words
-    }
-    words(one) == words(other)
 }
 
 /// Returns the first letters and digits of a statement in lower case, without its comments.

@@ -170,3 +170,52 @@ fn program_refuses_bad_files_and_overwrites_nothing() {
     run("export backup copy").expect("exported");
     assert_eq!(fs::read_dir(&place).expect("it exists").count(), 7, "only the backup and the copy are new");
 }
+
+#[test]
+fn import_refuses_what_a_migration_could_not_add() {
+    let trigger = |value| format!("CREATE TRIGGER stamp AFTER INSERT ON t BEGIN UPDATE t SET v = {value}; END");
+    for (sql, words) in [
+        (trigger("datetime('now', 'localtime')"), "stamp uses 'localtime'"),
+        (trigger("slug(new.v)"), "slug(), which SQLite does not have"),
+        (trigger("sqlite_version()"), "differs between members"),
+        ("CREATE TABLE u (at DEFAULT (date('now', 'localtime')))".to_owned(), "u uses 'localtime'"),
+        ("CREATE TABLE u (at CHECK (at < date('now')))".to_owned(), "'now' in an index"),
+        ("CREATE TABLE u (k REFERENCES raft_records)".to_owned(), "no foreign key can refer"),
+        ("CREATE TABLE raft_records (boat, time)".to_owned(), "raft_records belongs to the library"),
+        ("CREATE TABLE raft_sqlite_notes (v)".to_owned(), "raft_sqlite_notes belongs to the library"),
+        (format!("INSERT INTO t (rowid) VALUES ({})", i64::MAX), "at random"),
+    ] {
+        let place = tempfile::tempdir().expect("a directory");
+        let [old, imported] = ["old", "imported"].map(|name| place.path().join(name));
+        write_database(&old, &format!("CREATE TABLE t (v); {sql}"));
+        assert_refused(import_migrated(&old, &imported, "test", 0), words);
+        assert!(!imported.exists());
+    }
+}
+
+/// SQLite takes a file of one byte for an empty one too.
+#[test]
+fn import_refuses_an_empty_file_but_not_that_of_a_member() {
+    let place = tempfile::tempdir().expect("a directory");
+    let [old, state, imported] = ["old", "state", "imported"].map(|name| place.path().join(name));
+    for content in ["", "\n"] {
+        fs::write(&old, content).expect("a file");
+        assert_refused(import_migrated(&old, &imported, "test", 0), "it is empty");
+    }
+    drop(Sqlite::open(&state, "CREATE TABLE t (at DEFAULT (datetime('now')))").expect("valid"));
+    import_migrated(state.join("state.db"), &imported, "test", 0).expect("imported");
+}
+
+#[actix_rt::test]
+async fn restore_takes_a_table_that_an_import_would_refuse() {
+    let build = with_schema("CREATE TABLE t (at DEFAULT (datetime('now', 'localtime')))");
+    let mut old = Cluster::new(1);
+    old.restart(1, build).await;
+    old.must("INSERT INTO t VALUES ('noon')").await;
+    let backup = old.hosts.dir.path().join("backup");
+    back_up(&old, &backup).await;
+    let restored = begin_with(&backup, build).await;
+    assert_eq!(restored.select("SELECT at FROM t").await, "noon");
+    restored.hosts.shut_down().await;
+    old.hosts.shut_down().await;
+}

@@ -23,6 +23,7 @@ mod refusals;
 mod released;
 mod rows;
 #[cfg(target_os = "linux")]
+mod scripts;
 mod small_disks;
 mod touched_tables;
 mod wrappers;
