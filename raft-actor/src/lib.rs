@@ -208,6 +208,7 @@ mod tasks;
 mod test_counter;
 #[cfg(test)]
 mod tests;
+mod text_files;
 pub mod transport;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]

@@ -3,11 +3,14 @@
 //! It is a directory with two random tokens that only this user can read. A visitor who comes through a proxy, and a page in the
 //! user's browser, can reach a loopback port, but not these files.
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+use subtle::ConstantTimeEq;
 use tempfile::NamedTempFile;
+
+use crate::text_files::read_text_file;
 
 /// Minimum length of a token, so that a file that was emptied or cut off admits no guess.
 const TOKEN_BYTES_MIN: usize = 32;
@@ -100,7 +103,7 @@ impl LocalSecret {
             if !path.try_exists()? {
                 self.create(&path)?;
             }
-            Ok::<_, io::Error>((fs::read_to_string(&path)?, is_open_to_all(&path)?))
+            Ok::<_, io::Error>((read_text_file(&path)?, is_open_to_all(&path)?))
         };
         match read() {
             Ok((text, false)) if text.trim().len() >= TOKEN_BYTES_MIN => Ok(text.trim().to_owned()),
@@ -155,13 +158,12 @@ impl LocalSecret {
 /// Returns a token that cannot be guessed.
 #[allow(clippy::disallowed_methods, reason = "a token must not follow from a seed")]
 pub fn new_token() -> String {
-    rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(rand::random::<[u8; 32]>())
 }
 
 /// Compares two tokens in a time that does not reveal where they differ. An empty token equals none.
 pub fn is_same_token(sent: &str, known: &str) -> bool {
-    let difference = sent.bytes().zip(known.bytes()).fold(0, |bits, (a, b)| std::hint::black_box(bits | (a ^ b)));
-    !known.is_empty() && sent.len() == known.len() && difference == 0
+    !known.is_empty() && bool::from(sent.as_bytes().ct_eq(known.as_bytes()))
 }
 
 /// Returns the token in a header of the form `Bearer TOKEN`. That of any other header is empty, so that the request is refused.
@@ -170,21 +172,25 @@ pub fn token_in(header: &[u8]) -> &str {
     if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" }
 }
 
-#[cfg(unix)]
-fn is_open_to_all(path: &Path) -> io::Result<bool> {
-    use std::os::unix::fs::PermissionsExt;
-
-    Ok(path.metadata()?.permissions().mode() & 0o006 != 0)
-}
-
-/// Other systems keep a user's directory private.
-#[cfg(not(unix))]
-fn is_open_to_all(_: &Path) -> io::Result<bool> {
-    Ok(false)
+/// Returns whether all users of this machine may read or write a file. Other systems than Unix keep a user's directory private.
+///
+/// # Errors
+/// If the file cannot be found.
+pub fn is_open_to_all(path: &Path) -> io::Result<bool> {
+    let permissions = path.metadata()?.permissions();
+    #[cfg(unix)]
+    return Ok(std::os::unix::fs::PermissionsExt::mode(&permissions) & 0o006 != 0);
+    #[cfg(not(unix))]
+    {
+        let _ = permissions;
+        Ok(false)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -223,5 +229,14 @@ mod tests {
         assert_eq!([mode(secret.directory()), mode(&secret.path(LocalRights::Read))], [0o700, 0o600]);
         fs::set_permissions(secret.path(LocalRights::Read), PermissionsExt::from_mode(0o644)).unwrap();
         assert!(matches!(secret.token(LocalRights::Read), Err(LocalSecretError::Spoilt { .. })));
+    }
+
+    #[test]
+    fn token_may_be_saved_with_a_byte_order_mark() {
+        let home = tempfile::tempdir().expect("a directory");
+        let secret = LocalSecret::open_in(home.path().to_owned()).unwrap();
+        let token = new_token();
+        fs::write(secret.path(LocalRights::Read), format!("\u{feff}{token}\r\n")).unwrap();
+        assert_eq!(secret.rights_of(&token).unwrap(), Some(LocalRights::Read));
     }
 }

@@ -81,3 +81,7 @@ pub use raft_actor::transport::{LocalNetwork, LocalTransport};
 pub use role::{Role, UnknownRole};
 #[doc(inline)]
 pub use tcp::{Tcp, TcpCounterKind, TcpCounters, TcpOptions};
+
+/// The host name in the certificate of every node with a secret. The internet has no names that end in `.internal`.
+#[doc(hidden)]
+pub const NODE_HOST: &str = "raft.internal";

@@ -27,6 +27,7 @@ pub struct UnknownRole;
 
 impl Role {
     /// All roles.
+    #[doc(hidden)]
     pub const ALL: &[Self] = &[Self::Read, Self::Backup, Self::Write, Self::Administer];
 
     /// Returns whether the holder of this role may do what needs the role `needed`.
@@ -35,6 +36,7 @@ impl Role {
     }
 
     /// Returns the role that allows only what both roles allow.
+    #[doc(hidden)]
     #[must_use]
     pub fn limited_to(self, limit: Self) -> Self {
         if limit.allows(self) {
@@ -47,6 +49,7 @@ impl Role {
     }
 
     /// Returns the lowest role that allows what either role allows.
+    #[doc(hidden)]
     #[must_use]
     pub fn extended_by(self, other: Self) -> Self {
         if self.allows(other) {

@@ -1,10 +1,11 @@
 //! `raftctl token`: makes tokens for the HTTP interface of the nodes.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::fs::File;
+use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use raft_actor::internal::text_files::{encode_like, read_text_file};
 use raft_actor_server::Role;
 use raft_actor_server::internal::AccessList;
 use serde_json::json;
@@ -38,9 +39,8 @@ pub(super) fn create(out: Printer, options: &TokenOptions) -> Result<(), Failure
 fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Result<String, Failure> {
     let token = raft_actor::internal::local_secret::new_token();
     let failed = |reason: String| Failure::TokenNotAdded { path: path.clone(), reason };
-    let present = match fs::read_to_string(path) {
+    let present = match read_text_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        Err(error) if error.kind() == ErrorKind::InvalidData => return Err(failed("it is not text in UTF-8".into())),
         present => present.map_err(|error| failed(error.to_string()))?,
     };
     let end = if present.is_empty() || present.ends_with('\n') { "" } else { "\n" };
@@ -64,16 +64,20 @@ fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Re
 
 fn append_line(path: &Path, line: &str) -> io::Result<()> {
     let mut options = File::options();
-    options.create(true).append(true);
+    options.create(true).read(true).append(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.open(path)?;
-    file.write_all(line.as_bytes())?;
+    let mut beginning = Vec::new();
+    (&file).take(2).read_to_end(&mut beginning)?;
+    file.write_all(&encode_like(&beginning, line))?;
     file.sync_all()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -95,6 +99,18 @@ mod tests {
         for name in ["", "a\nadminister sha256:x b", "a\radminister raft:client/b b"] {
             assert!(make(name).is_err());
             assert_eq!(fs::read_to_string(&path).expect("a file"), text);
+        }
+    }
+
+    #[test]
+    fn file_keeps_its_encoding() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        for mark in [&b"\xff\xfe"[..], b"\xfe\xff", b"\xef\xbb\xbf"] {
+            fs::write(&file, [mark, &encode_like(mark, "# Müller\r\n")].concat()).expect("a file");
+            let options = TokenOptions { role: Role::Read, name: "Zoë".to_owned(), tokens: file.path().to_owned() };
+            let token = add_new_token(&options).expect("another line");
+            let line = AccessList::line(Role::Read, &token, "Zoë");
+            assert_eq!(read_text_file(file.path()).expect("text"), format!("# Müller\r\n{line}\n"));
         }
     }
 }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use actix_web::http::Uri;
+use actix_web::http::uri::Authority;
 use clap::Args;
 use raft_actor::NodeId;
 use raft_actor::RaftAdmin;
@@ -86,7 +87,8 @@ pub(super) fn announced_urls(node: &RaftAdmin) -> BTreeMap<NodeId, String> {
 fn reachable_url(announced: &str, raft_address: &str) -> Option<String> {
     let url: Uri = announced.parse().ok()?;
     let host = url.host()?;
-    let raft_host = raft_address.rsplit_once(':')?.0;
+    let raft_address: Authority = raft_address.parse().ok()?;
+    let raft_host = raft_address.host();
     let ip = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
     let is_loopback = |host: &str| host == "localhost" || ip(host).is_some_and(|ip| ip.is_loopback());
     if ip(host).is_some_and(|ip| ip.is_unspecified()) {

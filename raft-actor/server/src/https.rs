@@ -35,8 +35,8 @@ impl CertificateNames {
     /// Returns the role that the certificate itself gives its holder in this cluster.
     #[cfg(feature = "tls")]
     pub(crate) fn role(&self, cluster: &str) -> Option<Role> {
-        let names = self.0.iter().filter_map(|name| name.parse::<raft_transport::tls::CertificateName>().ok());
-        names.filter_map(|name| name.role(cluster)).reduce(Role::limited_to)
+        let names = Vec::from_iter(self.0.iter().filter_map(|name| name.parse().ok()));
+        raft_transport::tls::CertificateName::role_among(&names, cluster)
     }
 
     #[cfg(not(feature = "tls"))]

@@ -110,6 +110,7 @@ pub(super) async fn start(
 }
 
 /// Returns the files that the options name. A pipe is none, because each start gets another one.
+/// Nor is an empty file, which would count as lost.
 fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
     let Node { source, access, tls, https, .. } = options;
     let named = [
@@ -122,7 +123,8 @@ fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
         &https.https_cert,
         &https.https_key,
     ];
-    named.into_iter().flatten().filter(|path| path.is_file()).cloned().collect()
+    let has_content = |path: &&std::path::PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
+    named.into_iter().flatten().filter(has_content).cloned().collect()
 }
 
 /// Logs what to do with a node that belongs to no cluster.

@@ -245,7 +245,8 @@ impl HostBuilder {
     }
 
     /// Gives this host a label, such as `zone` with the value `b`. The other hosts can read it with
-    /// [`RaftAdmin::labels`](crate::RaftAdmin::labels). The framework does nothing else with it.
+    /// [`RaftAdmin::labels`](crate::RaftAdmin::labels). Only `zone` has an effect, on entities. The start refuses that name in
+    /// another case, such as `Zone`.
     ///
     /// A host has at most eight labels. A name has at most 32 letters, digits, dots, dashes and underscores, and a value at
     /// most 96 bytes.
@@ -371,7 +372,7 @@ impl HostBuilder {
         if let Some(peer) = self.listed_twice {
             return wrong(&format!("node {peer} stands twice in the list of peers, with different addresses"));
         }
-        if let Err(what) = operator_labels::check(&self.labels) {
+        if let Err(what) = operator_labels::check_own(&self.labels) {
             return wrong(&what);
         }
         if let Err(what) = transport.check_peers(node, &self.peers) {

@@ -151,7 +151,8 @@ impl WatchedDirectory {
             }
         }
         lost.own.retain(|path| self.disk.is_missing(path));
-        lost.of_operator.retain(|path| self.disk.is_missing(path));
+        let is_empty = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() == 0);
+        lost.of_operator.retain(|path| self.disk.is_missing(path) || is_empty(path));
         lost.own.extend(of_log);
         lost.own.extend(stores.iter().filter_map(SnapshotStore::lost_file));
         lost

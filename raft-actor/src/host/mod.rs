@@ -52,7 +52,7 @@ mod member_wiring;
 mod new_history;
 mod open_storage;
 mod opening;
-mod operator_labels;
+pub(crate) mod operator_labels;
 mod outbound;
 mod planned_stop;
 mod pulse;

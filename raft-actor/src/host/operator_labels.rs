@@ -12,6 +12,8 @@ use raft_actor_core::NodeId;
 use crate::handle::HostDescription;
 use crate::transport::{MembershipClaims, ProgramInfo};
 
+/// The only label with a meaning. Shards of entities spread over its values.
+pub const ZONE_LABEL: &str = "zone";
 /// Maximum number of labels of one host.
 const LABELS_MAX: usize = 8;
 /// Maximum length of the name of a label.
@@ -24,8 +26,20 @@ const HOSTS_MAX: usize = 64;
 /// The labels of one host, by their names.
 pub(crate) type Labels = BTreeMap<String, String>;
 
+/// Returns what is wrong with the labels of this host. A peer of an earlier release may have a label such as `Zone`.
+pub(super) fn check_own(labels: &Labels) -> Result<(), String> {
+    check(labels)?;
+    match labels.keys().find(|name| name.eq_ignore_ascii_case(ZONE_LABEL) && *name != ZONE_LABEL) {
+        Some(name) => Err(format!(
+            "the label {name} would have no effect, because only {ZONE_LABEL} names the zone of a node; write {ZONE_LABEL}, or choose \
+             another name"
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Returns what is wrong with these labels.
-pub(super) fn check(labels: &Labels) -> Result<(), String> {
+fn check(labels: &Labels) -> Result<(), String> {
     let is_of_name = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     for (name, value) in labels {
         if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_of_name) {
@@ -132,5 +146,15 @@ mod tests {
         (10..1_000).for_each(|host| record(host, "d"));
         let found = known.all(1.into());
         assert!(found.len() <= HOSTS_MAX + 1 && found.contains_key(&2.into()), "{} hosts", found.len());
+    }
+
+    #[test]
+    fn zone_in_another_case_is_refused_only_as_an_own_label() {
+        assert_eq!(check_own(&labels(&[("zone", "B"), ("Rack", "7")])), Ok(()));
+        for name in ["Zone", "ZONE"] {
+            let labels = labels(&[(name, "b")]);
+            assert!(check_own(&labels).is_err_and(|why| why.contains(name) && why.contains("write zone")));
+            assert_eq!(check(&labels), Ok(()));
+        }
     }
 }

@@ -16,6 +16,7 @@ pub use crate::collections::search::CollectionsWithin;
 pub use crate::contained_panics::{contain_panic, contain_panic_in_future, is_panic_for_hook};
 pub use crate::host::extension::{ExtensionListener, HostExtension};
 pub use crate::host::group_options::founded_by_majority;
+pub use crate::host::operator_labels::ZONE_LABEL;
 pub use crate::host::salvage::SalvagedState;
 pub use crate::log_storage::directory::DataDirectory;
 pub use crate::log_storage::identity::Identity;
@@ -106,6 +107,11 @@ pub mod sim_disk {
 /// The state machine that tests and doc-tests share.
 pub mod test_counter {
     pub use crate::test_counter::*;
+}
+
+/// The one reader for text files.
+pub mod text_files {
+    pub use crate::text_files::*;
 }
 
 /// The parts of the operators' routes, from which the server builds its own.

@@ -16,7 +16,7 @@ pub enum ProgramFile {
         /// All its bytes.
         content: Vec<u8>,
     },
-    /// Only the operator can put this file back.
+    /// Only the operator can put this file back. It also counts as lost while it is empty.
     OfOperator(PathBuf),
 }
 

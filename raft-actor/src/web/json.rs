@@ -4,10 +4,13 @@
 //! the parser's error quotes an unexpected text in up to six times its size. So a first pass checks the limits and keeps nothing,
 //! and only the second pass builds the value.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io::Write;
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+
+use crate::text_files::decode;
 
 /// Maximum number of bytes that an error repeats of the parser's message, or of a field's name.
 const QUOTED_BYTES_MAX: usize = 200;
@@ -69,19 +72,19 @@ impl JsonReader {
     /// # Errors
     /// If the body exceeds a limit, or is no JSON of this type.
     pub fn parse<T: DeserializeOwned>(self, body: &[u8]) -> Result<T, JsonError> {
-        Ok(serde_json::from_slice(self.check(body)?)?)
+        Ok(serde_json::from_str(&self.check(body)?)?)
     }
 
-    /// Returns the body without a byte order mark, if it keeps the limits.
-    fn check(self, body: &[u8]) -> Result<&[u8], JsonError> {
-        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    /// Returns the text of the body, if it keeps the limits.
+    fn check(self, body: &[u8]) -> Result<Cow<'_, str>, JsonError> {
+        let text = decode(body).ok_or_else(|| JsonError::Invalid { detail: "the body is not UTF-8".to_owned() })?;
         // Most bodies are too short to exceed a limit, and need only one pass.
-        if body.len() > self.text_bytes_max.min(self.list_items_max) {
+        if text.len() > self.text_bytes_max.min(self.list_items_max) {
             let mut check = LimitCheck { limits: self, items: 0, exceeded: None };
-            let outcome = check.deserialize(&mut serde_json::Deserializer::from_slice(body));
+            let outcome = check.deserialize(&mut serde_json::Deserializer::from_str(&text));
             outcome.map_err(|error| check.exceeded.unwrap_or_else(|| error.into()))?;
         }
-        Ok(body)
+        Ok(text)
     }
 }
 
@@ -212,5 +215,12 @@ mod tests {
         let said = JsonReader::default().parse::<u64>(body.as_bytes()).expect_err("a text").to_string();
         assert!(said.starts_with("invalid type: string") && said.ends_with(".. at line 1 column 10002"), "{said}");
         assert!(said.len() < 300, "{said}");
+    }
+
+    #[test]
+    fn body_may_be_utf16_but_not_latin1() {
+        let parse = |body: &[u8]| JsonReader::default().parse::<String>(body).map_err(|error| error.to_string());
+        assert_eq!(parse(b"\xff\xfe\"\0\xe4\0\"\0"), Ok("ä".to_owned()));
+        assert_eq!(parse(b"\"\xe4\""), Err("the body is not UTF-8".to_owned()));
     }
 }

@@ -150,7 +150,11 @@ async fn each_member_refuses_the_stop_of_a_node_that_cannot_write_a_lost_file() 
     fs::remove_file(&obstacle).and_then(|()| fs::create_dir(&obstacle)).expect("a directory takes its place");
     fs::remove_file(place.path().join("2/identity")).expect("it exists");
 
-    for (file, advice) in [("certificate", "Put the file back"), ("identity", "Keep it running")] {
+    // The certificate is missing at first, and then empty.
+    let put_back = "Put the file back";
+    for (file, advice, next_content) in
+        [("certificate", put_back, ""), ("certificate", put_back, "key"), ("identity", "Keep it running", "key")]
+    {
         for asked in cluster.running() {
             let refusal = async || match asked.admin().can_stop(NodeId::new(2)).await {
                 Err(CanStopError::FileLost { detail, .. }) if detail.contains(file) => Some(detail),
@@ -159,7 +163,7 @@ async fn each_member_refuses_the_stop_of_a_node_that_cannot_write_a_lost_file() 
             let detail = eventually_async("the node names the file", refusal).await;
             assert!(detail.contains(advice), "{detail}");
         }
-        fs::write(&certificate, "").expect("a directory");
+        fs::write(&certificate, next_content).expect("a directory");
     }
     assert_eq!(gauge(&node.admin(), "raft_lost_files"), 1);
     assert_eq!(node.read(()).await.expect("it still serves"), 5);

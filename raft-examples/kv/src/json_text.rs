@@ -1,23 +1,51 @@
 //! Texts as JSON strings: how long they become, and how a long one is encoded piece by piece.
 
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::Serialize;
+use serde_json::ser::{Formatter, Serializer};
 
 /// Number of bytes of a text that are encoded at once. JSON makes them up to six times as many.
 const SLICE_BYTES: usize = 8 << 10;
 
+/// Writes the content of a string without its quotes.
+struct WithoutQuotes;
+
+impl Formatter for WithoutQuotes {
+    fn begin_string<W: Write + ?Sized>(&mut self, _: &mut W) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn end_string<W: Write + ?Sized>(&mut self, _: &mut W) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn write_escaped(out: &mut impl Write, text: &str) {
+    text.serialize(&mut Serializer::with_formatter(out, WithoutQuotes)).expect("writing to memory does not fail");
+}
+
+/// Counts the bytes that are written to it.
+struct ByteCount(usize);
+
+impl Write for ByteCount {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Returns the length of a text in JSON, without its quotes.
 pub(super) fn escaped_len(text: &str) -> usize {
-    let mut len = text.len();
-    for byte in text.as_bytes() {
-        len += match byte {
-            b'"' | b'\\' | b'\n' | b'\r' | b'\t' | 0x08 | 0x0c => 1,
-            ..0x20 => 5,
-            _ => 0,
-        };
-    }
-    len
+    let mut count = ByteCount(0);
+    write_escaped(&mut count, text);
+    count.0
 }
 
 /// Returns the length of `{"key":..,"value":..}` with the comma that follows it in a list.
@@ -32,10 +60,7 @@ pub(super) fn escaped_pieces(before: String, text: Arc<str>, after: &'static str
     std::iter::from_fn(move || {
         let (mut piece, start) = next.take()?;
         let end = text.floor_char_boundary(start + SLICE_BYTES);
-        let quote = piece.len();
-        serde_json::to_writer(&mut piece, &text[start..end]).expect("a list in memory takes JSON");
-        piece.pop();
-        piece.remove(quote);
+        write_escaped(&mut piece, &text[start..end]);
         if end < text.len() {
             next = Some((Vec::new(), end));
         } else {

@@ -254,9 +254,10 @@ impl Tcp {
             return Ok(());
         }
         Err(format!(
-            "every program that reaches {} could read and change all data and the members. To protect it, run raftctl secret > \
-             cluster.secret, copy that file to all nodes, and call .tls(Tls::from_secret(\"cluster.secret\")?) on Tcp, with the \
-             feature tls. On a network that you trust, and with TlsMode::Prefer while a running cluster changes to TLS, call \
+            "every program that reaches {} could read and change all data and the members. To protect it, call \
+             .tls(Tls::from_secret(FILE)?) on Tcp, with the feature tls and the cluster's secret. Only if the cluster has none yet, \
+             save the output of raftctl secret in a new file, and copy that to all nodes. \
+             On a network that you trust, and with TlsMode::Prefer while a running cluster changes to TLS, call \
              .insecure()",
             self.local
         ))

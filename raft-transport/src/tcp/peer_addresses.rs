@@ -208,10 +208,8 @@ pub(super) enum AnnouncedAddressChange {
 /// Returns whether other hosts can use `address`. They cannot if it stands for all interfaces of a machine or for any
 /// port.
 pub(super) fn is_usable(address: &str) -> bool {
-    let Some((host, port)) = address.rsplit_once(':') else { return false };
-    let has_port = port.parse::<u16>().is_ok_and(|port| port != 0);
     let is_anywhere = address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified());
-    address.len() <= ADDRESS_BYTES_MAX && !host.is_empty() && has_port && !is_anywhere
+    address.len() <= ADDRESS_BYTES_MAX && address.parse::<super::NodeAddress>().is_ok() && !is_anywhere
 }
 
 /// Returns the address of a peer that has connected from `from`, if it has sent one. It is certain if the peer has sent

@@ -3,12 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use raft_actor::NodeId;
 
 use crate::Role;
 
 /// The beginning of every name. These URIs have no host, so RFC 5280 allows any text after it.
 const SCHEME: &str = "raft:";
+/// The characters that are percent-encoded. Issued certificates have such names, so this must never change.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A name in a certificate: a URI among the subject alternative names.
 ///
@@ -84,6 +87,12 @@ impl CertificateName {
         }
     }
 
+    /// Returns the role that a certificate with these names gives its holder in a cluster. Each role in them limits it.
+    #[doc(hidden)]
+    pub fn role_among(names: &[Self], cluster: &str) -> Option<Role> {
+        names.iter().filter_map(|name| name.role(cluster)).reduce(Role::limited_to)
+    }
+
     /// Returns whether the holder is this node.
     pub fn is_node(&self, cluster: &str, node: NodeId) -> bool {
         self.is_in_cluster(cluster) && self.holder == CertificateHolder::Node(node)
@@ -103,12 +112,12 @@ impl fmt::Display for CertificateName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(SCHEME)?;
         if let Some(cluster) = &self.cluster {
-            write!(f, "{}/", percent_encode(cluster))?;
+            write!(f, "{}/", utf8_percent_encode(cluster, ENCODED))?;
         }
         match &self.holder {
             CertificateHolder::Node(node) => write!(f, "node/{node}"),
             CertificateHolder::Client { name, role } => {
-                write!(f, "{}/{}", role.map_or("client", Role::keyword), percent_encode(name))
+                write!(f, "{}/{}", role.map_or("client", Role::keyword), utf8_percent_encode(name, ENCODED))
             }
         }
     }
@@ -135,25 +144,11 @@ impl FromStr for CertificateName {
     }
 }
 
-fn percent_encode(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => out.push(char::from(byte)),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
-}
-
 fn percent_decode(text: &str) -> Result<String, NameError> {
-    let mut decoded = Vec::new();
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(NameError);
-        decoded.push(if byte == b'%' { u8::try_from(digit()? << 4 | digit()?).map_err(|_| NameError)? } else { byte });
-    }
-    String::from_utf8(decoded).ok().filter(|text| !text.is_empty()).ok_or(NameError)
+    let decoded = percent_decode_str(text).decode_utf8().map_err(|_| NameError)?;
+    // The decoder keeps a `%` without two digits, and makes every other one two bytes shorter.
+    let has_lone_percent = decoded.len() + 2 * text.matches('%').count() != text.len();
+    if decoded.is_empty() || has_lone_percent { Err(NameError) } else { Ok(decoded.into_owned()) }
 }
 
 #[cfg(test)]
@@ -169,6 +164,7 @@ mod tests {
                 assert_eq!(uri.parse(), Ok(name));
             }
         }
+        assert_eq!(CertificateName::client("a-._~ /%", "ä+").to_string(), "raft:a-._~%20%2F%25/client/%C3%A4%2B");
         assert_eq!("raft:d%65mo/node/3".parse(), Ok(CertificateName::node("demo", 3)));
     }
 

@@ -18,7 +18,10 @@ pub enum TlsError {
         source: io::Error,
     },
     /// A file does not contain what it should.
-    #[error("{path} has no {wanted} in PEM format, or a damaged one")]
+    #[error(
+        "{path} has no {wanted} in PEM format, or a damaged one. PEM is text in which -----BEGIN and -----END have lines of \
+         their own, so restore lost line breaks, and convert DER with openssl"
+    )]
     Malformed {
         /// Path of the file whose content is missing or damaged.
         path: PathBuf,

@@ -1,10 +1,10 @@
 //! Reads certificates and keys from PEM files, as editors and shells save them.
 
-use std::fs::File;
-use std::io::Read;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use raft_actor::internal::text_files::read_text_file_lossy;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -13,8 +13,8 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use super::TlsError;
 use super::error_text::{KEY_TYPES, describe_webpki_error};
 
-/// Maximum number of bytes that are read from a file. A bundle of all public CAs has a twentieth of that.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+/// What two dashes in UTF-8 become when they are read as UTF-16.
+const MISREAD_DASHES: char = '\u{2d2d}';
 
 /// The content of a PEM file.
 #[derive(Clone, PartialEq, Eq)]
@@ -29,17 +29,22 @@ impl PemFile {
     /// # Errors
     /// If the file cannot be read.
     pub fn read(path: &Path) -> Result<Self, TlsError> {
-        let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-        read.map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })?;
-        Ok(Self::from_bytes(path, &bytes))
+        let unreadable = |source| TlsError::Unreadable { path: path.to_owned(), source };
+        // The comments between the sections may have any encoding.
+        let text = read_text_file_lossy(path).map_err(unreadable)?;
+        if text.contains(MISREAD_DASHES) {
+            return Err(unreadable(io::Error::other(
+                "it joins files in UTF-16 and in UTF-8; save each in UTF-8 first",
+            )));
+        }
+        Ok(Self::from_text(path, &text))
     }
 
-    /// The parser skips a section in silence unless its first line begins with the dashes. So this removes what may
-    /// stand before them: a byte order mark, indentation, and the end of a file that had no last line break. PEM is ASCII,
-    /// so dropping all other bytes also decodes UTF-16.
-    pub(super) fn from_bytes(path: &Path, bytes: &[u8]) -> Self {
-        let ascii: String = bytes.iter().filter(|byte| (1..128).contains(*byte)).copied().map(char::from).collect();
+    /// The parser skips a section in silence unless its first line begins with the dashes. So this removes what may stand before them:
+    /// indentation, the end of a file that had no last line break, and all that is no ASCII, such as the byte order mark of a joined file.
+    pub(super) fn from_text(path: &Path, text: &str) -> Self {
+        let spaced = text.chars().map(|character| if character == '\u{a0}' { ' ' } else { character });
+        let ascii: String = spaced.filter(|character| matches!(character, '\x01'..='\x7f')).collect();
         let ascii = ascii.replace("----------BEGIN", "-----\n-----BEGIN");
         let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
         Self { path: path.into(), text: lines.flat_map(|line| [line, "\n"]).collect() }
@@ -131,7 +136,9 @@ mod tests {
     const SECTION: &str = "-----BEGIN CERTIFICATE-----\nAQID\n-----END CERTIFICATE-----\n";
 
     fn certificates_in(bytes: &[u8]) -> usize {
-        PemFile::from_bytes(Path::new("f"), bytes).certificates().map_or(0, |found| found.len())
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, bytes).expect("a file");
+        PemFile::read(file.path()).and_then(|read| read.certificates()).map_or(0, |found| found.len())
     }
 
     #[test]
@@ -141,6 +148,8 @@ mod tests {
             format!("\u{feff}{SECTION}\u{feff}{SECTION}"),
             format!("{}{SECTION}", SECTION.trim_end()),
             two.replace('\n', "\r\n"),
+            two.replace('\n', "\r"),
+            format!("{SECTION}\u{a0}{}", SECTION.replace(' ', "\u{a0}")),
             two.replace('\n', "\n    "),
         ] {
             assert_eq!(certificates_in(text.as_bytes()), 2, "{text:?}");
@@ -149,13 +158,15 @@ mod tests {
         assert_eq!(certificates_in(withdrawn.as_bytes()), 1);
         let utf16: Vec<u8> = format!("\u{feff}{two}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(certificates_in(&utf16), 2);
+        assert_eq!(certificates_in(&[b"M\xfcller\n", SECTION.as_bytes(), &utf16].concat()), 3);
+        assert_eq!(certificates_in(&[&utf16, SECTION.as_bytes()].concat()), 0, "the file is refused");
     }
 
     #[test]
     fn plain_form_of_any_bytes_has_the_same_certificates() {
         for bytes in crate::fuzz::mutations(&[SECTION.as_bytes()]) {
-            let plain = PemFile::from_bytes(Path::new("f"), &bytes);
-            assert_eq!(certificates_in(plain.text.as_bytes()), certificates_in(&bytes));
+            let plain = PemFile::from_text(Path::new("f"), &String::from_utf8_lossy(&bytes));
+            assert_eq!(PemFile::from_text(Path::new("f"), &plain.text).certificates().ok(), plain.certificates().ok());
             assert!(plain.with_key(&plain).is_err());
         }
     }

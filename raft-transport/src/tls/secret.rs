@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use raft_actor::internal::local_secret::is_open_to_all;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
@@ -30,6 +31,7 @@ pub struct Secret {
 }
 
 /// A new certificate and its private key, both in PEM format.
+#[doc(hidden)]
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct IssuedCertificate {
@@ -40,9 +42,9 @@ pub struct IssuedCertificate {
 }
 
 impl Secret {
-    /// The host name that the certificate of every node with a secret has. An HTTPS client that asks for it needs no list of
+    /// The host name `raft.internal`, which the certificate of every node with a secret has. An HTTPS client that asks for it needs no list of
     /// the nodes' names.
-    pub const NODE_HOST: &str = "raft.internal";
+    pub const NODE_HOST: &str = crate::NODE_HOST;
 
     /// Returns the text of a new secret, which is one P-256 key.
     ///
@@ -59,16 +61,10 @@ impl Secret {
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, TlsError> {
         let secret = Self { file: PemFile::read(path.as_ref())? };
         secret.keys()?;
-        #[cfg(unix)]
-        {
-            use std::os::unix::fs::PermissionsExt;
-
-            let path = secret.path();
-            let metadata = path.metadata().map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })?;
-            if metadata.permissions().mode() & 0o006 != 0 {
-                let path = path.display();
-                return Err(secret.unusable(format!("all users of this machine can get at it; run chmod o-rw {path}")));
-            }
+        let path = secret.path();
+        if is_open_to_all(path).map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })? {
+            let path = path.display();
+            return Err(secret.unusable(format!("all users of this machine can get at it; run chmod o-rw {path}")));
         }
         Ok(secret)
     }
@@ -77,6 +73,7 @@ impl Secret {
     ///
     /// # Errors
     /// If the system has no random numbers.
+    #[doc(hidden)]
     pub fn ca_certificates(&self, lifetime: Option<Duration>) -> Result<String, TlsError> {
         let certificate = |key: &KeyPair| Ok(with_lifetime(ca_params(key), lifetime).self_signed(key)?.pem());
         self.keys()?.iter().map(certificate).collect::<Result<_, _>>().map_err(not_issued)
@@ -87,6 +84,7 @@ impl Secret {
     ///
     /// # Errors
     /// If a host is not ASCII, or the system has no random numbers.
+    #[doc(hidden)]
     pub fn issue(
         &self,
         name: &CertificateName,
@@ -174,7 +172,7 @@ impl std::fmt::Debug for IssuedCertificate {
 /// Returns the settings of the CA with this key.
 fn ca_params(key: &KeyPair) -> CertificateParams {
     let mut params = CertificateParams::default();
-    let id: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let id = hex::encode(&params.key_identifier(key)[..4]);
     params.distinguished_name = distinguished_name(&format!("raft-actor CA {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -210,8 +208,8 @@ fn not_issued(error: rcgen::Error) -> TlsError {
 mod tests {
     use super::*;
 
-    fn count_keys(bytes: &[u8]) -> Option<usize> {
-        Secret { file: PemFile::from_bytes(Path::new("f"), bytes) }.keys().ok().map(|keys| keys.len())
+    fn count_keys(text: &str) -> Option<usize> {
+        Secret { file: PemFile::from_text(Path::new("f"), text) }.keys().ok().map(|keys| keys.len())
     }
 
     #[test]
@@ -222,19 +220,19 @@ mod tests {
             format!("\u{feff}{}{new}", old.trim_end()),
             format!("# since May\n{old}\n\n{new}").replace('\n', "\r\n"),
         ] {
-            assert_eq!(count_keys(text.as_bytes()), Some(2));
+            assert_eq!(count_keys(&text), Some(2));
         }
         for text in [String::new(), "hunter2".into(), format!("{old}{}", &new[..99]), format!("{}\n{new}", &old[..99])]
         {
-            assert_eq!(count_keys(text.as_bytes()), None);
+            assert_eq!(count_keys(&text), None);
         }
-        assert_eq!(count_keys(old.repeat(KEYS_MAX + 1).as_bytes()), None);
+        assert_eq!(count_keys(&old.repeat(KEYS_MAX + 1)), None);
     }
 
     #[test]
     fn running_holder_takes_only_a_secret_that_keeps_a_key() {
         let [old, new] = [(); 2].map(|()| Secret::generate().expect("a key"));
-        let secret = |text: &str| Secret { file: PemFile::from_bytes(Path::new("f"), text.as_bytes()) };
+        let secret = |text: &str| Secret { file: PemFile::from_text(Path::new("f"), text) };
         let both = secret(&format!("{new}{old}"));
         assert!(both.check_follows(&secret(&old)).is_ok() && secret(&new).check_follows(&both).is_ok());
         assert!(secret(&new).check_follows(&secret(&old)).is_err());

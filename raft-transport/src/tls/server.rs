@@ -33,6 +33,7 @@ impl Tls {
 
     /// Like [`server_config`](Self::server_config), but only clients that ask for [`Secret::NODE_HOST`] get this certificate. All
     /// others, such as browsers, get `public`.
+    #[doc(hidden)]
     pub fn server_config_beside(&self, public: ServerCertificate) -> ServerConfig {
         self.record_use(CertificateUse::Server);
         let hints = self.loaded().clients.root_hint_subjects().to_vec();

@@ -61,7 +61,7 @@ impl TlsStream {
 
     /// Returns the role that the other side's certificate names.
     pub(crate) fn role(&self, cluster: &str) -> Option<Role> {
-        self.names.iter().filter_map(|name| name.role(cluster)).reduce(Role::limited_to)
+        CertificateName::role_among(&self.names, cluster)
     }
 
     /// Returns the names in the other side's certificate.

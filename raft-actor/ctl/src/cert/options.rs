@@ -89,13 +89,29 @@ pub(crate) struct IssueOptions {
 /// Parses a host name or an IP address.
 fn parse_host(text: &str) -> Result<String, String> {
     let host = text.trim().trim_matches(['[', ']']);
-    let is_label =
-        |label: &str| !label.is_empty() && label.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_".contains(&c));
-    if host.parse::<std::net::IpAddr>().is_ok() || host.trim_start_matches("*.").split('.').all(is_label) {
+    if is_host(host) {
         Ok(host.to_owned())
     } else {
         Err("expected a name or an IP address alone, without https:// and without a port, as in db-1.example".into())
     }
+}
+
+/// A certificate has no name with a dot at its end, and a wildcard only before a domain name.
+#[cfg(feature = "tls")]
+fn is_host(host: &str) -> bool {
+    use raft_transport::tls::rustls::pki_types::{DnsName, ServerName};
+
+    let is_valid = match host.strip_prefix("*.") {
+        Some(domain) => DnsName::try_from(domain).is_ok(),
+        None => ServerName::try_from(host).is_ok(),
+    };
+    is_valid && !host.ends_with('.')
+}
+
+/// Without TLS, the command fails anyway, and says why.
+#[cfg(not(feature = "tls"))]
+fn is_host(_: &str) -> bool {
+    true
 }
 
 /// Parses the name of a client, which becomes the name of a file.
@@ -105,5 +121,22 @@ fn parse_client_name(text: &str) -> Result<String, String> {
         Ok(text.to_owned())
     } else {
         Err("expected up to 64 letters, digits, - and _".into())
+    }
+}
+
+#[cfg(all(test, feature = "tls"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_is_a_name_or_an_address_that_a_client_can_ask_for() {
+        for host in ["db-1.Example", "db_1", "*.example.com", "10.0.0.1", "fd00::1"] {
+            assert_eq!(parse_host(host).as_deref(), Ok(host));
+        }
+        assert_eq!(parse_host(" [::1] ").as_deref(), Ok("::1"));
+        for host in ["", "https://db", "db:8101", "db.", "a..b", "a.*.b", "*.10.0.0.1", "10.0.0.256", "bücher.example"]
+        {
+            assert!(parse_host(host).is_err(), "{host}");
+        }
     }
 }

@@ -325,7 +325,7 @@ impl LocalMembers {
 fn own_record(router: &Router, directory: &Directory) -> HostRecord {
     let labels = router.directory.raft.admin().labels().remove(&router.node);
     let disk = router.host.directory();
-    let mut zone = labels.and_then(|mut labels| labels.remove("zone"));
+    let mut zone = labels.and_then(|mut labels| labels.remove(raft_actor::internal::ZONE_LABEL));
     if zone.is_none()
         && let Some(former) = directory.hosts.get(&router.node).and_then(|record| record.zone.as_ref())
     {

@@ -3,11 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
+use hex::FromHex;
 use raft_transport::Role;
 use sha2::{Digest, Sha256};
-
-/// The SHA-256 of an empty text.
-const HASH_OF_NOTHING: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
 /// A person or program that holds a token or certificate for the HTTP interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,8 +49,7 @@ pub struct AccessListError {
 impl AccessList {
     /// Returns the line of the access list that grants `role` to this token. The caller adds the line to the file.
     pub fn line(role: Role, token: &str, name: &str) -> String {
-        let hash: String = Sha256::digest(token).iter().map(|byte| format!("{byte:02x}")).collect();
-        format!("{role:10} sha256:{hash} {name}")
+        format!("{role:10} sha256:{} {name}", hex::encode(Sha256::digest(token)))
     }
 
     /// Returns whether the access list is empty, so that no client could use the HTTP interface.
@@ -174,12 +171,8 @@ fn parse_credential(word: &str) -> Result<Credential, String> {
     if word.starts_with("raft:") {
         return Ok(Credential::Certificate(word.to_owned()));
     }
-    let hex = word.strip_prefix("sha256:").filter(|hex| hex.len() == 64 && !hex.contains('+'));
-    let hash = hex.and_then(|hex| {
-        let half = |digits| u128::from_str_radix(hex.get(digits)?, 16).ok().map(u128::to_be_bytes);
-        [half(0..32)?, half(32..64)?].as_flattened().try_into().ok()
-    });
-    if hex.is_some_and(|hex| hex.eq_ignore_ascii_case(HASH_OF_NOTHING)) {
+    let hash = word.strip_prefix("sha256:").and_then(|digits| <[u8; 32]>::from_hex(digits).ok());
+    if hash == Some(Sha256::digest("").into()) {
         return Err("this is the SHA-256 of an empty token: the program that made it got nothing".into());
     }
     hash.map(Credential::Token).ok_or_else(|| {

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::ops::Range;
 use std::path::Path;
 
+use clap::Arg;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -33,13 +34,12 @@ pub(super) fn parse(
     path: &Path,
     text: &str,
 ) -> Result<BTreeMap<String, OptionEntry>, ConfigError> {
-    let at = |place: Range<usize>| {
-        let line = 1 + text.bytes().take(place.start).filter(|byte| *byte == b'\n').count();
-        Origin::File { path: path.to_owned(), line }
-    };
-    let table = DeTable::parse(text).map_err(|error| ConfigError::Value {
-        origin: at(error.span().unwrap_or_default()),
-        reason: error.message().to_owned(),
+    let line_of = |place: &Range<usize>| 1 + text.bytes().take(place.start).filter(|byte| *byte == b'\n').count();
+    let at = |place: Range<usize>| Origin::File { path: path.to_owned(), line: line_of(&place) };
+    let table = DeTable::parse(text).map_err(|error| {
+        let place = error.span().unwrap_or_default();
+        let hint = lookalike_hint(text.lines().nth(line_of(&place) - 1).unwrap_or_default());
+        ConfigError::Value { origin: at(place), reason: format!("{}{}", error.message(), hint.unwrap_or_default()) }
     })?;
     let mut found = BTreeMap::new();
     for (name, value) in table.into_inner() {
@@ -56,6 +56,7 @@ pub(super) fn parse(
         }
         let option = if name == option_catalog::CONFIG { None } else { known.option(&name) };
         let given = option.ok_or_else(|| unknown_option_error(known, &name)).and_then(|option| {
+            check_table_items(option, value.get_ref())?;
             let value =
                 option_value_from_toml(value.into_inner()).ok_or_else(|| format!("{name} takes no such value"))?;
             to_arguments(option, value)
@@ -64,6 +65,31 @@ pub(super) fn parse(
         found.insert(name, OptionEntry { args, origin });
     }
     Ok(found)
+}
+
+/// Names a character in an invalid line that only looks like a space or a quote, as after copying from a web page.
+fn lookalike_hint(line: &str) -> Option<String> {
+    line.chars().find_map(|character| {
+        let (kind, remedy) = match character {
+            '\u{2018}'..='\u{201f}' => ("a curly quote", "type a straight one"),
+            '\u{200b}' | '\u{feff}' => ("an invisible character", "delete it"),
+            _ if character.is_whitespace() && !character.is_ascii() => ("a special space", "type a plain one"),
+            _ => return None,
+        };
+        Some(format!("; this line has {kind} (U+{:04X}), so {remedy}", u32::from(character)))
+    })
+}
+
+/// Refuses a value in a table that the option would split into several items.
+fn check_table_items(option: &Arg, table: &DeValue<'_>) -> Result<(), String> {
+    let (DeValue::Table(table), Some(delimiter)) = (table, option.get_value_delimiter()) else { return Ok(()) };
+    match table.iter().find(|(_, value)| value.get_ref().as_str().is_some_and(|text| text.contains(delimiter))) {
+        Some((name, _)) => Err(format!(
+            "the value of {:?} contains {delimiter:?}, which separates the items of this option; write it without that",
+            name.get_ref()
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Returns a name in a table that is that of an option, or nearly that of one which switches a protection on.

@@ -413,3 +413,17 @@ fn only_an_unknown_host_is_worth_another_start() {
         assert_eq!([typed, of_variable].map(|read| read.err().map(|error| error.exit_code())), [Some(code); 2]);
     }
 }
+
+#[test]
+fn refusal_of_a_file_names_the_character_that_causes_it() {
+    for (line, says) in [
+        ("data-dir =\u{a0}\"d1\"", "a special space (U+00A0)"),
+        ("data-dir = \u{201c}d1\u{201d}", "a curly quote (U+201C)"),
+        ("data-dir = \"d1\"\u{200b}", "an invisible character (U+200B)"),
+        ("label = { zone = \"Frankfurt, DE\" }", "the value of \"zone\" contains ','"),
+        ("label = { zone = \"a,rack=7\" }", "the value of \"zone\" contains ','"),
+    ] {
+        let error = read_config(&FILE.replace("data-dir = \"d1\"", line), &[], "node").expect_err(line);
+        assert!(error.contains("line 4") && error.contains(says), "{error}");
+    }
+}

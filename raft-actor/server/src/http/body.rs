@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use actix_web::web;
+use raft_actor::internal::text_files::decode;
 use raft_actor::web::JsonReader;
 use serde::de::DeserializeOwned;
 
 use super::request_errors::InvalidRequest;
-use crate::input::strip_byte_order_mark;
 
 /// Maximum size of a request body that is about one line long.
 pub(crate) const SHORT_BYTES_MAX: usize = 1024;
@@ -20,17 +20,19 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
     bytes_max: usize,
     bad: impl Fn(String) -> InvalidRequest,
 ) -> Result<T, InvalidRequest> {
-    JsonReader::default().parse(&read_body(body, bytes_max, &bad).await?).map_err(|error| bad(error.to_string()))
+    JsonReader::default()
+        .parse(read_body(body, bytes_max, &bad).await?.as_bytes())
+        .map_err(|error| bad(error.to_string()))
 }
 
-/// Reads a request body. `bad` makes the error for a body that is invalid.
+/// Reads the text in a request body. `bad` makes the error for a body that is invalid.
 pub(super) async fn read_body(
     body: web::Payload,
     bytes_max: usize,
     bad: impl Fn(String) -> InvalidRequest,
-) -> Result<web::Bytes, InvalidRequest> {
+) -> Result<String, InvalidRequest> {
     let too_slow = |_elapsed| InvalidRequest::BodyTooSlow { timeout_ms: 5_000 };
     let body = tokio::time::timeout(BODY_TIMEOUT, body.to_bytes_limited(bytes_max)).await.map_err(too_slow)?;
     let body = body.map_err(|_| bad("the body is too long".into()))?.map_err(|error| bad(error.to_string()))?;
-    Ok(body.slice_ref(strip_byte_order_mark(&body)))
+    decode(&body).map(String::from).ok_or_else(|| bad("the body is not UTF-8".into()))
 }

@@ -9,12 +9,10 @@ use std::sync::Arc;
 use actix_web::HttpRequest;
 use actix_web::http::Uri;
 use actix_web::http::header::HOST;
+use actix_web::http::uri::Authority;
 
 use super::paths::{PublicPort, operator_path};
 use super::request_errors::InvalidRequest;
-
-/// The name under which clients reach a node with a secret. The internet has no names that end in `.internal`.
-const NAME_IN_CERTIFICATES: &str = "raft.internal";
 
 /// The host names in a node's options.
 #[derive(Debug, Clone, Default)]
@@ -37,15 +35,20 @@ impl HostNames {
     /// Returns whether no other site can own this name. A name without a dot is none of the internet; nginx sends that
     /// of its `upstream` block.
     fn is_own(&self, host: &str) -> bool {
-        let name = match host.rsplit_once(':') {
-            Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
-            _ => host,
-        };
+        // A client of HTTP/1.0 may send no name.
+        let Ok(authority) = host.parse::<Authority>() else { return host.is_empty() };
+        let name = authority.host();
+        // The parser skips a user's name, and text behind the brackets of an IPv6 address.
+        let is_whole = host == name || authority.port().is_some_and(|port| host == format!("{name}:{port}"));
+        is_whole && self.is_own_name(name)
+    }
+
+    fn is_own_name(&self, name: &str) -> bool {
         name.parse::<Ipv4Addr>().is_ok()
             || !name.contains('.')
             || name.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok()
             || name.to_ascii_lowercase().ends_with(".localhost")
-            || name == NAME_IN_CERTIFICATES
+            || name == raft_transport::NODE_HOST
             || self.names.iter().any(|own| own.eq_ignore_ascii_case(name))
     }
 }
@@ -85,6 +88,8 @@ mod tests {
         {
             assert!(!names.is_own(host), "{host}");
         }
+        assert!(["", "my_nodes", "raft.internal:8101"].into_iter().all(|host| names.is_own(host)));
+        assert!(!["other.example@localhost", "[::1].other.example"].into_iter().any(|host| names.is_own(host)));
         for host in crate::fuzz::mutations(&[b"127.0.0.1:8101", b"[::1]:1", b"a.localhost"]) {
             assert!(!names.is_own(&format!("{}.other.example:8101", String::from_utf8_lossy(&host))));
         }

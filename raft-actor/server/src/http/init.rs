@@ -41,7 +41,7 @@ pub(super) async fn init(
     let request: InitRequest = if body.is_empty() {
         InitRequest::default()
     } else {
-        JsonReader::default().parse(&body).map_err(|error| bad(error.to_string()))?
+        JsonReader::default().parse(body.as_bytes()).map_err(|error| bad(error.to_string()))?
     };
     // Use a separate task, so that the node starts again even if the client closes the connection.
     let founded = actix_web::rt::spawn(async move { found_cluster(&slot, &request.without, awaits_restore).await });

@@ -28,8 +28,7 @@ pub(super) async fn set_log_level(http: HttpRequest, body: web::Payload) -> Resu
     let time = requested_duration(&http)?;
     let bad = |detail| InvalidRequest::BadLogLevel { detail };
     let level = body::read_body(body, body::SHORT_BYTES_MAX, bad).await?;
-    let level = std::str::from_utf8(&level).map_err(|_| bad("the body is not UTF-8".into()))?;
-    let level = filter.set(level, time).map_err(|error| bad(error.to_string()))?;
+    let level = filter.set(&level, time).map_err(|error| bad(error.to_string()))?;
     crate::log::info!("logging {}", level.level);
     Ok(level_response(level))
 }

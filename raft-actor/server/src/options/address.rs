@@ -3,8 +3,10 @@
 use std::error::Error;
 use std::net::{SocketAddr, ToSocketAddrs};
 
+use raft_transport::tcp::{AddressError, NodeAddress};
+
 #[derive(Debug, thiserror::Error)]
-#[error("the host {0:?} is not known here: {1}")]
+#[error("the host of {0:?} is not known here: {1}")]
 struct UnknownHost(String, std::io::Error);
 
 /// Returns whether an option is refused because its host name cannot be resolved.
@@ -19,29 +21,28 @@ pub(crate) fn parse_listen_address(text: &str) -> Result<SocketAddr, Box<dyn Err
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
-    if text.contains("://") {
-        return Err("expected HOST:PORT without http://, as in 127.0.0.1:8101".into());
+    // The operating system judges the host. Port 0 is no address of a node, but a node may listen on it.
+    match text.parse::<NodeAddress>() {
+        Ok(_) | Err(AddressError::Host { .. }) => {}
+        Err(AddressError::Port { port, .. }) if port == "0" => {}
+        Err(error) => return Err(explain(text, &error).into()),
     }
-    let (host, port) = text.rsplit_once(':').unwrap_or(("", text));
-    let port: u16 = match port.parse() {
-        Ok(port) => port,
-        Err(_) if !text.contains(':') => {
-            return Err("the port is missing; expected HOST:PORT, as in 127.0.0.1:8101".into());
-        }
-        Err(_) => return Err(format!("{port:?} is not a port; ports go from 1 to 65535").into()),
-    };
-    if host.is_empty() {
-        return Err(format!(
-            "the host is missing; 0.0.0.0:{port} listens to all machines, 127.0.0.1:{port} only to this one"
-        )
-        .into());
-    }
-    let found: Vec<SocketAddr> = match (host, port).to_socket_addrs() {
-        Ok(found) => found.collect(),
-        Err(error) => return Err(UnknownHost(host.to_owned(), error).into()),
-    };
+    let found = Vec::from_iter(text.to_socket_addrs().map_err(|error| UnknownHost(text.to_owned(), error))?);
     let first = found.iter().find(|address| address.is_ipv4()).or(found.first());
-    first.copied().ok_or_else(|| format!("the host {host:?} has no address").into())
+    first.copied().ok_or_else(|| format!("the host of {text:?} has no address").into())
+}
+
+fn explain(text: &str, error: &AddressError) -> String {
+    if let Ok(port) = text.trim_start_matches(':').parse::<u16>() {
+        return format!(
+            "the host is missing; 0.0.0.0:{port} listens to all machines, 127.0.0.1:{port} only to this one"
+        );
+    }
+    match error {
+        AddressError::Url { .. } => "expected HOST:PORT without http://, as in 127.0.0.1:8101".to_owned(),
+        AddressError::NoPort { .. } => "the port is missing; expected HOST:PORT, as in 127.0.0.1:8101".to_owned(),
+        other => other.to_string(),
+    }
 }
 
 /// Returns the address under which other machines reach a node that listens on this one. `0.0.0.0` would mean each of

@@ -123,7 +123,7 @@ impl LogFilter {
             && let Ok(usual) = parse_variable(&levels.usual)
         {
             self.apply(usual);
-            tracing::info!("the time is over: logging {} again", levels.usual);
+            crate::log::info!("the time is over: logging {} again", levels.usual);
         }
     }
 

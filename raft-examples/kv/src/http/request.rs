@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use actix_web::http::Method;
 use actix_web::http::header::{self, HeaderName, HeaderValue};
 use actix_web::{HttpRequest, web};
+use percent_encoding::percent_decode_str;
 use raft_actor::handle::PendingRead;
 use raft_actor::web::{JsonError, JsonReader};
 use raft_actor::web::{is_foreign_page, precondition};
@@ -232,7 +233,7 @@ fn is_put_if_absent(request: &HttpRequest) -> bool {
 pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &str) -> Result<T, InvalidRequest> {
     let query = request.query_string();
     // The parser replaces such bytes, and would look for another key than the one that was asked for.
-    if let Some(pair) = query.split('&').find(|pair| pair.contains('%') && !decodes_to_text(pair)) {
+    if let Some(pair) = query.split('&').find(|pair| percent_decode_str(pair).decode_utf8().is_err()) {
         let detail = format!("{pair:.100} is not percent-encoded UTF-8; encode it byte by byte as %XX");
         return Err(InvalidRequest::BadParameter { detail });
     }
@@ -244,19 +245,6 @@ pub(super) fn parse_query<T: DeserializeOwned>(request: &HttpRequest, known: &st
         let reason = std::error::Error::source(&error).unwrap_or(&error);
         InvalidRequest::BadParameter { detail: format!("{pair:.100} is not valid: {reason}; known here: {known}") }
     })
-}
-
-/// Returns whether a part of a query is UTF-8 when it is decoded. A `%` without two digits stands for itself there.
-fn decodes_to_text(encoded: &str) -> bool {
-    let mut parts = encoded.split('%').map(str::as_bytes);
-    let mut decoded = parts.next().unwrap_or_default().to_vec();
-    for part in parts {
-        match [0, 1].map(|at| parse_hex_digit(part.get(at).copied())) {
-            [Ok(high), Ok(low)] => decoded.extend([high << 4 | low].iter().chain(&part[2..])),
-            _ => decoded.extend(b"%".iter().chain(part)),
-        }
-    }
-    str::from_utf8(&decoded).is_ok()
 }
 
 /// Parses a time to live. It is rounded up to whole milliseconds.
@@ -321,22 +309,13 @@ pub(super) fn parse_consistency(name: Option<&str>) -> Result<Consistency, Inval
 /// not UTF-8, and two different keys could then become the same.
 fn key_from_path(path: &str) -> Result<String, InvalidRequest> {
     let encoded = path.strip_prefix("/kv/").and_then(|rest| rest.split('/').next()).ok_or(InvalidRequest::BadKey)?;
-    let mut decoded = Vec::with_capacity(encoded.len());
-    let mut bytes = encoded.bytes();
-    while let Some(byte) = bytes.next() {
-        let byte = match byte {
-            b'%' => parse_hex_digit(bytes.next())? << 4 | parse_hex_digit(bytes.next())?,
-            plain => plain,
-        };
-        decoded.push(byte);
+    let decoded = percent_decode_str(encoded).decode_utf8().map_err(|_| InvalidRequest::BadKey)?;
+    // The decoder keeps a `%` without two digits, and makes every other one two bytes shorter.
+    if decoded.len() + 2 * encoded.matches('%').count() != encoded.len() {
+        return Err(InvalidRequest::BadKey);
     }
-    check_key_length(&decoded)?;
-    String::from_utf8(decoded).map_err(|_| InvalidRequest::BadKey)
-}
-
-fn parse_hex_digit(digit: Option<u8>) -> Result<u8, InvalidRequest> {
-    let value = digit.and_then(|digit| char::from(digit).to_digit(16));
-    value.and_then(|value| u8::try_from(value).ok()).ok_or(InvalidRequest::BadKey)
+    check_key_length(&*decoded)?;
+    Ok(decoded.into_owned())
 }
 
 #[cfg(test)]
@@ -349,7 +328,7 @@ mod tests {
         assert_eq!(key_from_path("/kv/a%2Fb%20c/cas"), Ok("a/b c".into()));
         assert_eq!(key_from_path("/kv/%C3%A4"), Ok("ä".into()));
         assert_eq!(key_from_path("/kv/100%2525"), Ok("100%25".into()));
-        for bad in ["/kv/%", "/kv/%4", "/kv/%zz", "/kv/%ff"] {
+        for bad in ["/kv/%", "/kv/%4", "/kv/%zz", "/kv/%%41", "/kv/%+1", "/kv/%ff"] {
             assert_eq!(key_from_path(bad), Err(InvalidRequest::BadKey), "{bad}");
         }
     }
