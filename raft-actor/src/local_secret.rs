@@ -172,19 +172,21 @@ pub fn token_in(header: &[u8]) -> &str {
     if scheme.eq_ignore_ascii_case("bearer") { token.trim() } else { "" }
 }
 
-/// Returns whether all users of this machine may read or write a file. Other systems than Unix keep a user's directory private.
+/// Returns whether all users of this machine may read or write a file.
 ///
 /// # Errors
 /// If the file cannot be found.
+#[cfg(unix)]
 pub fn is_open_to_all(path: &Path) -> io::Result<bool> {
-    let permissions = path.metadata()?.permissions();
-    #[cfg(unix)]
-    return Ok(std::os::unix::fs::PermissionsExt::mode(&permissions) & 0o006 != 0);
-    #[cfg(not(unix))]
-    {
-        let _ = permissions;
-        Ok(false)
-    }
+    use std::os::unix::fs::PermissionsExt;
+
+    Ok(path.metadata()?.permissions().mode() & 0o006 != 0)
+}
+
+/// Other systems keep a user's directory private.
+#[cfg(not(unix))]
+pub fn is_open_to_all(_: &Path) -> io::Result<bool> {
+    Ok(false)
 }
 
 #[cfg(test)]

@@ -58,13 +58,12 @@ extern crate self as raft_actor_entities;
 mod api;
 mod directory;
 mod host;
+mod log;
 mod protocol;
 mod routing;
 mod shard;
 #[cfg(feature = "sim")]
 pub mod sim;
-
-use raft_actor::internal::log;
 
 pub use api::admin::{EntityAdmin, ShardActivity, ShardPlacement};
 pub use api::backup::file::{BackupCheck, BackupSummary, SalvageReport};

@@ -29,6 +29,7 @@ mod http_server;
 mod http_socket;
 mod https;
 mod job_orders;
+mod log;
 mod log_command;
 mod node;
 mod node_context;
@@ -58,7 +59,6 @@ pub mod input;
 pub mod internal;
 pub mod output;
 
-use raft_actor::internal::log;
 #[cfg(test)]
 use raft_test_support::fuzz;
 

@@ -195,7 +195,7 @@ fn state_machine_uses_only_lower_layers() {
 #[test]
 fn entities_use_only_lower_layers() {
     assert_no_cycle(ENTITIES);
-    let layers = ["protocol", "shard directory", "routing", "host", "api", "sim", "lib"];
+    let layers = ["log", "protocol", "shard directory", "routing", "host", "api", "sim", "lib"];
     let rank = |folder: &str| layers.iter().position(|layer| names(layer).any(|name| name == folder));
     let mut found = Vec::new();
     for (file, text) in code_in(ENTITIES) {

@@ -120,8 +120,8 @@ fn modules_use_only_lower_modules() {
         let Some(path) = source.path.strip_prefix("raft-actor/src/").filter(|path| *path != "lib.rs") else { continue };
         let own = rank(path).unwrap_or_else(|| panic!("add the module of {path} to MODULE_ORDER"));
         for (number, line) in source.product_code() {
-            // A macro's `$crate::` is resolved where the macro is used.
-            let line = line.replace("$crate::", "");
+            // A macro's `$crate::` is resolved where the macro is used, and an exported macro has its path in the crate's root.
+            let line = line.replace("$crate::", "").replace("crate::{__log_", "");
             if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 3) > own) {
                 found.push(format!("{}:{number}: {}", source.path, line.trim()));
             }

@@ -1,0 +1,3 @@
+//! The macros that log users' text on one line.
+
+pub(crate) use raft_actor::internal::log::*;
