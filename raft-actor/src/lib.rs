@@ -185,6 +185,7 @@ pub mod internal;
 mod latency;
 mod local_cluster;
 mod local_secret;
+mod log;
 pub mod log_storage;
 mod machine_errors;
 pub mod manual;
@@ -207,6 +208,7 @@ mod tasks;
 mod test_counter;
 #[cfg(test)]
 mod tests;
+mod text_files;
 pub mod transport;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]

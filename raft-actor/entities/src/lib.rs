@@ -58,6 +58,7 @@ extern crate self as raft_actor_entities;
 mod api;
 mod directory;
 mod host;
+mod log;
 mod protocol;
 mod routing;
 mod shard;

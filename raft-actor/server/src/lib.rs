@@ -29,6 +29,7 @@ mod http_server;
 mod http_socket;
 mod https;
 mod job_orders;
+mod log;
 mod log_command;
 mod node;
 mod node_context;

@@ -110,6 +110,7 @@ pub(super) async fn start(
 }
 
 /// Returns the files that the options name. A pipe is none, because each start gets another one.
+/// Nor is an empty file, which would count as lost.
 fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
     let Node { source, access, tls, https, .. } = options;
     let named = [
@@ -122,7 +123,8 @@ fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
         &https.https_cert,
         &https.https_key,
     ];
-    named.into_iter().flatten().filter(|path| path.is_file()).cloned().collect()
+    let has_content = |path: &&std::path::PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
+    named.into_iter().flatten().filter(has_content).cloned().collect()
 }
 
 /// Logs what to do with a node that belongs to no cluster.
@@ -132,11 +134,11 @@ fn say_how_to_go_on(application: &Application, options: &Node) {
     let init = format!("raftctl --node {}://{http}{}{secret} init", http_scheme(options), application.scope());
     let add = format!("add it through a member: raftctl --node URL{secret} add {id}=HOST:PORT");
     if options.joining.join.is_some() {
-        tracing::info!(
+        crate::log::info!(
             "this node belongs to no cluster yet, and waits. If its cluster exists, {add}. If the cluster is new, found it once: {init}"
         );
     } else {
-        tracing::warn!(
+        crate::log::warn!(
             "this node belongs to no cluster yet, and waits. If it has had data, check --data-dir, which is {}. If that data is lost, \
              {add}. Only if the cluster is new, start each node of --peer once with --init, or run {init}",
             std::path::absolute(&options.data_dir).as_ref().unwrap_or(&options.data_dir).display()

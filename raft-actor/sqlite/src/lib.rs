@@ -46,6 +46,7 @@ mod digest;
 mod edits;
 mod errors;
 mod exchange;
+mod first_database;
 mod functions;
 mod guard;
 mod large_values;
@@ -61,12 +62,15 @@ mod rows;
 mod rules;
 mod rust_function;
 mod schema_changes;
+mod scripts;
 mod settings;
 mod snapshots;
 mod space;
 mod sql_text;
 mod statement;
 mod writer;
+
+use raft_actor::internal::log;
 
 pub use calls::Transaction;
 pub use errors::SqlError;

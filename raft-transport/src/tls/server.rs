@@ -33,6 +33,7 @@ impl Tls {
 
     /// Like [`server_config`](Self::server_config), but only clients that ask for [`Secret::NODE_HOST`] get this certificate. All
     /// others, such as browsers, get `public`.
+    #[doc(hidden)]
     pub fn server_config_beside(&self, public: ServerCertificate) -> ServerConfig {
         self.record_use(CertificateUse::Server);
         let hints = self.loaded().clients.root_hint_subjects().to_vec();
@@ -45,7 +46,7 @@ impl Tls {
     /// adds the host to its certificate.
     pub fn keep_host(&self, host: &str) {
         if let Some(Err(error)) = parse_host(host).map(|host| self.add_name(CertificateUse::Host(host))) {
-            tracing::error!("the certificate does not name {host}: {error}");
+            crate::log::error!("the certificate does not name {host}: {error}");
         }
     }
 }
@@ -120,7 +121,7 @@ pub(super) fn warn_of_lost_hosts(file: &Path, old: &CertifiedKey, new: &Certifie
     if !lost.is_empty() {
         let file = file.display();
         let lost = lost.join(", ");
-        tracing::warn!(
+        crate::log::warn!(
             "the new certificate in {file} does not name {lost}: HTTPS clients that use such a name refuse it"
         );
     }

@@ -103,7 +103,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds envelope observer \
+const MODULE_ORDER: &str = "log text_files revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds envelope observer \
     transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 
@@ -120,8 +120,8 @@ fn modules_use_only_lower_modules() {
         let Some(path) = source.path.strip_prefix("raft-actor/src/").filter(|path| *path != "lib.rs") else { continue };
         let own = rank(path).unwrap_or_else(|| panic!("add the module of {path} to MODULE_ORDER"));
         for (number, line) in source.product_code() {
-            // A macro's `$crate::` is resolved where the macro is used.
-            let line = line.replace("$crate::", "");
+            // A macro's `$crate::` is resolved where the macro is used, and an exported macro has its path in the crate's root.
+            let line = line.replace("$crate::", "").replace("crate::{__log_", "");
             if line.split("crate::").skip(1).any(|used| rank(used).unwrap_or(order.len() - 3) > own) {
                 found.push(format!("{}:{number}: {}", source.path, line.trim()));
             }

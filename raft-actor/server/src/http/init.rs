@@ -41,7 +41,7 @@ pub(super) async fn init(
     let request: InitRequest = if body.is_empty() {
         InitRequest::default()
     } else {
-        JsonReader::default().parse(&body).map_err(|error| bad(error.to_string()))?
+        JsonReader::default().parse(body.as_bytes()).map_err(|error| bad(error.to_string()))?
     };
     // Use a separate task, so that the node starts again even if the client closes the connection.
     let founded = actix_web::rt::spawn(async move { found_cluster(&slot, &request.without, awaits_restore).await });
@@ -66,7 +66,7 @@ async fn found_cluster(slot: &NodeSlot, without: &[String], awaits_restore: bool
     // The restart forgets them, and they take some seconds to connect again.
     let mut others = waiting.joining();
     others.retain(|other| !listed.is_left_out(other.node_id));
-    tracing::info!("this node restarts as the founder of a new cluster");
+    crate::log::info!("this node restarts as the founder of a new cluster");
     let joining = others.iter().filter(|other| !other.address.is_empty()).map(|other| other.node_id).collect();
     slot.found_cluster_if(founding_obstacle, Founding { awaits_restore, joining }).await?;
 
@@ -80,7 +80,7 @@ async fn found_cluster(slot: &NodeSlot, without: &[String], awaits_restore: bool
     others.extend(founder.joining().into_iter().filter(|other| !listed.is_left_out(other.node_id)));
     others.sort_by_key(|other| (other.node_id, other.address.is_empty()));
     others.dedup_by_key(|other| other.node_id);
-    tracing::info!("this node has founded a new cluster");
+    crate::log::info!("this node has founded a new cluster");
     Ok(InitAnswer { node_id: slot.id().into(), joining: others })
 }
 
