@@ -9,6 +9,11 @@ pub use crate::{__log_debug as debug, __log_error as error, __log_info as info, 
 /// The target of the only event with several lines, which is the backtrace of a panic.
 pub const BACKTRACE_TARGET: &str = "raft_actor::backtrace";
 
+/// Returns whether a character controls a terminal, ends a line, or changes the direction of the text behind it.
+pub fn needs_escape(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// Formats a value on one line, with escapes such as `\n` and `\u{1b}` for its control characters. A second use changes nothing.
 pub struct OneLine<T>(pub T);
 
@@ -29,9 +34,7 @@ struct Escaper<'a, 'b>(&'a mut fmt::Formatter<'b>);
 impl Write for Escaper<'_, '_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         for character in text.chars() {
-            // These separate lines or change the direction of writing.
-            let changes_layout = matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-            if character.is_control() || changes_layout {
+            if needs_escape(character) {
                 write!(self.0, "{}", character.escape_default())?;
             } else {
                 self.0.write_char(character)?;

@@ -8,6 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use raft_transport::NODE_HOST;
 #[cfg(feature = "tls")]
 use raft_transport::tls::rustls;
 use ureq::config::Config;
@@ -22,11 +23,6 @@ use super::credentials::{Credentials, Issuer};
 use super::errors::Failure;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The name in the certificate of every node with a secret.
-#[cfg(feature = "tls")]
-const NODE_HOST: &str = raft_transport::tls::Secret::NODE_HOST;
-#[cfg(not(feature = "tls"))]
-const NODE_HOST: &str = "";
 
 /// The ways to one node.
 #[derive(Clone)]

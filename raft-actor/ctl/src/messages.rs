@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
+use raft_actor::internal::log::needs_escape;
 use raft_actor_entities::MessageFilter;
 use raft_actor_server::http::bodies::{MessagesAnswer, MessagesRequest, ShardRow, ShardsAnswer};
 use serde::de::DeserializeOwned;
@@ -17,7 +18,7 @@ use super::received::Received;
 use super::reports::Messages;
 use super::shards;
 use super::tables::{format_cell, new_table};
-use super::user_text::{needs_escape, printable_json};
+use super::user_text::printable_json;
 
 const ROUTE: &str = "/raft/messages";
 /// Maximum number of rows for people.

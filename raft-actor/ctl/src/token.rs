@@ -53,9 +53,9 @@ fn add_new_token(TokenOptions { role, name, tokens: path }: &TokenOptions) -> Re
     if io::stderr().is_terminal() {
         let has_name = |old: &str| !old.starts_with('#') && old.ends_with(&format!(" {name}"));
         if present.is_empty() {
-            eprintln!("raftctl: {} is a new file; give it to the nodes as --tokens", path.display());
+            super::printer::warn(format!("{} is a new file; give it to the nodes as --tokens", path.display()));
         } else if present.lines().any(has_name) {
-            eprintln!("raftctl: {name} has another token in {}, which keeps working", path.display());
+            super::printer::warn(format!("{name} has another token in {}, which keeps working", path.display()));
         }
     }
     append_line(path, &line).map_err(|error| failed(error.to_string()))?;

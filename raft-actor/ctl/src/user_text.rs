@@ -3,21 +3,13 @@
 use std::fmt::Display;
 use std::io::{self, Write};
 
+use raft_actor::internal::log::{OneLine, needs_escape};
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
-/// Returns whether a character controls a terminal, ends a line, or changes the direction of the text behind it.
-pub(super) fn needs_escape(character: char) -> bool {
-    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
 /// Returns a text as one line, with escapes such as `\n` and `\u{1b}`. A second call changes nothing.
 pub(super) fn printable(text: impl Display) -> String {
-    let mut line = String::new();
-    for character in text.to_string().chars() {
-        if needs_escape(character) { line.extend(character.escape_debug()) } else { line.push(character) }
-    }
-    line
+    OneLine(text).to_string()
 }
 
 /// Like [`printable`], but keeps the line breaks.

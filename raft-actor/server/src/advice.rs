@@ -60,7 +60,7 @@ mod tests {
             of_dev.ends_with("with another --data-dir") && of_dev.contains("57: no") && !of_dev.contains("raftctl")
         );
         let message = failure.last_message_of_node("/data/it's".as_ref());
-        assert!(message.ends_with(r"raftctl recover --fatal-entry --data-dir '/data/it'\''s'"), "{message}");
+        assert!(message.ends_with(r#"raftctl recover --fatal-entry --data-dir "/data/it's""#), "{message}");
     }
 
     #[test]

@@ -179,7 +179,7 @@ impl Failure {
         }
         // The operator's shell may be in another directory than the node.
         let path = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-        format!("{self} --data-dir '{}'", path.to_string_lossy().replace('\'', r"'\''"))
+        format!("{self} --data-dir {}", crate::shell_words::quote_path(&path))
     }
 
     /// Returns the last message of the command `dev`. If the stored data may be the cause, it ends with the advice for a fresh start.

@@ -7,4 +7,5 @@ pub use crate::data_dir::{PENDING_RESTORE_FILE, PROGRAM_FILE, ProgramRecord, STA
 pub use crate::input::paths::with_path_parsers;
 pub use crate::options::Peer;
 pub use crate::output::stdout_file::restrict_stdout;
+pub use crate::shell_words::{quote, quote_path};
 pub use crate::signals::Signals;

@@ -44,6 +44,7 @@ mod relay;
 mod serve;
 mod server;
 mod service;
+mod shell_words;
 mod signals;
 mod snapshot_policy;
 mod status_output;

@@ -131,7 +131,8 @@ fn named_files(options: &Node) -> Vec<std::path::PathBuf> {
 fn say_how_to_go_on(application: &Application, options: &Node) {
     let Node { id, http, .. } = options;
     let secret = if options.tls.secret.is_some() { " --secret FILE" } else { "" };
-    let init = format!("raftctl --node {}://{http}{}{secret} init", http_scheme(options), application.scope());
+    let url = crate::shell_words::quote(format!("{}://{http}{}", http_scheme(options), application.scope()));
+    let init = format!("raftctl --node {url}{secret} init");
     let add = format!("add it through a member: raftctl --node URL{secret} add {id}=HOST:PORT");
     if options.joining.join.is_some() {
         crate::log::info!(

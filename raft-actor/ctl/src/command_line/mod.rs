@@ -3,11 +3,10 @@
 #[cfg(all(test, unix))]
 mod tests;
 
-use std::ffi::OsStr;
 use std::fmt::{self, Display};
 use std::path::Path;
 
-use super::user_text::needs_escape;
+use raft_actor_server::internal::{quote, quote_path};
 
 /// A command for a shell, or some of its options. It prints as one line.
 #[derive(Debug, Clone, Default)]
@@ -96,21 +95,5 @@ impl Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.words.join(" "))?;
         self.last_operand.iter().try_for_each(|operand| write!(f, " -- {operand}"))
-    }
-}
-
-/// The parser would take `-a` for an option, and `~` for the home directory, even in quotes.
-fn quote_path(path: &Path) -> String {
-    let is_ambiguous = path.to_string_lossy().starts_with(['-', '~']);
-    if is_ambiguous { quote(Path::new(".").join(path)) } else { quote(path) }
-}
-
-/// Quotes a word for a shell, if it needs that. `shlex` would leave control characters as they are, so a word that cannot be printed
-/// gets the form `$'a\tb'` of POSIX.1-2024.
-fn quote(word: impl AsRef<OsStr>) -> String {
-    let word = word.as_ref();
-    match word.to_str() {
-        Some(text) if !text.contains(needs_escape) => shlex::try_quote(text).expect("it has no NUL").into_owned(),
-        Some(_) | None => format!("$'{}'", word.as_encoded_bytes().escape_ascii()),
     }
 }

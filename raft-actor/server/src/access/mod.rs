@@ -57,7 +57,8 @@ pub enum AccessError {
     /// The token file has no entry.
     #[error(
         "{path} (--tokens) names nobody, so no request would be allowed; add a line with \
-         raftctl token administer NAME --tokens {path}"
+         raftctl token administer NAME --tokens {}",
+        crate::shell_words::quote_path(path)
     )]
     Empty {
         /// Path of the token file that has no entry.

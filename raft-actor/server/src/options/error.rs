@@ -24,7 +24,7 @@ pub enum OptionsError {
     #[error(
         "node {id} is not among the first members (--peer). If their cluster runs already, start this node with --join \
          HOST:PORT, the address of a member, and add it (raftctl add {id}={}). If the cluster is new, give all nodes the same list with {id}={} in it",
-        public_address(listen),
+        crate::shell_words::quote(public_address(listen)),
         public_address(listen)
     )]
     NotAmongPeers {
