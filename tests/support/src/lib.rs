@@ -8,6 +8,7 @@ pub mod fuzz;
 pub mod length;
 #[cfg(feature = "browser")]
 pub mod tab;
+pub mod tools;
 #[cfg(feature = "wait")]
 pub mod wait;
 #[cfg(feature = "wait")]
