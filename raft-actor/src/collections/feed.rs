@@ -9,11 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::small::SmallQueue;
 use crate::clock::millis;
 use crate::encoding::{SizeInBuild, content_size, encoded_size};
+use crate::state_machine::dropped_feeds;
 use crate::state_machine::supervision::is_rehearsing;
 use crate::state_machine::{ApplyContext, Needs, old_rules};
 
 mod convert;
 mod reserve;
+mod stored;
 
 use reserve::Reserve;
 
@@ -54,7 +56,9 @@ const UNSHARED_BYTES_MAX: u64 = 4 << 10;
 /// page.
 ///
 /// Each consumer costs CPU time, because the node runs its *filter*, the function that you pass to `Feed::after`, on every event.
-/// For a busy feed, run only one consumer in each process. Let it pass the events on to all tasks in that process that need them.
+/// The node serves the consumers that have got an event within the last ten seconds first, so idle ones do not delay them. But beside
+/// thousands of other idle consumers, the first event after a silence can be late. If many tasks of a process need the same events, let
+/// one consumer pass them on.
 ///
 /// # Bursts of events
 /// A full feed drops its oldest events, so a burst could remove events before a consumer has fetched them. To prevent that, a
@@ -65,6 +69,7 @@ const UNSHARED_BYTES_MAX: u64 = 4 << 10;
 /// The buffer helps only a consumer that wants a part of a burst. If the events that match its filter, and that it has not fetched
 /// yet, exceed the feed's own limits, it gets `Compacted` even though the buffer is not full.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "stored::Feed<E>")]
 pub struct Feed<E: Clone> {
     events_max: u64,
     bytes_max: u64,
@@ -74,9 +79,9 @@ pub struct Feed<E: Clone> {
     /// Events up to this index may be missing.
     compacted: LogIndex,
     /// `None` if events stay at any age.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     aging: Option<Box<Aging>>,
-    #[serde(skip, default = "Reserve::new")]
+    #[serde(skip_serializing)]
     reserve: Reserve<E>,
 }
 
@@ -159,15 +164,24 @@ impl<E> FeedPage<E> {
     }
 }
 
+impl<E: Clone> Feed<E> {
+    /// Returns the index of the last event that the feed has ever had.
+    fn last_index(&self) -> LogIndex {
+        self.events.back().map_or(self.compacted, |(index, ..)| *index)
+    }
+}
+
 impl<E: Clone + Serialize> Feed<E> {
     /// Creates a feed that keeps this many events, with at most this many [bytes](Self::push) in total. The defaults are 32 768
     /// events and 32 MiB. The limits are part of the state. The events of the latest command are kept in any case.
     ///
-    /// Create a field that you add to an existing state with `Feed::default()`.
+    /// Create a field that you add to an existing state with `Feed::default()`. If a [migration](crate::migrations) drops a stored
+    /// feed, each feed that it creates counts the dropped events as [`Compacted`].
     pub fn with_limits(events_max: u64, bytes_max: u64) -> Self {
         let events = SmallQueue::new();
         let reserve = Reserve::new();
-        Self { events_max, bytes_max, events, bytes: SizeInBuild(0), compacted: LogIndex::ZERO, aging: None, reserve }
+        let compacted = dropped_feeds::missing_through();
+        Self { events_max, bytes_max, events, bytes: SizeInBuild(0), compacted, aging: None, reserve }
     }
 
     /// Returns the events that the feed still has, oldest first.
@@ -224,8 +238,8 @@ impl<E: Clone + Serialize> Feed<E> {
         if !is_due {
             return;
         }
+        let last = self.last_index();
         let Some(aging) = self.aging.as_mut() else { return };
-        let last = self.events.back().map_or(self.compacted, |(index, ..)| *index);
         let old_through = std::mem::replace(&mut aging.old_through, last);
         aging.young_since_ms = millis(ctx.time());
         while self.pop_oldest_if(|index| index <= old_through).is_some() {}

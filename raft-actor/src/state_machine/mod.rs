@@ -53,8 +53,8 @@ pub(crate) use api::needs::Needs;
 pub(crate) use api::on_disk::{CommandCheck, LastCommit, MigrationHooks};
 pub(crate) use api::panics::panic_message;
 pub(crate) use api::{
-    backlog, date_and_random, hooks, key_table, nesting, old_rules, old_state, query_context, random, rollback, schema,
-    told, variants,
+    backlog, date_and_random, dropped_feeds, hooks, key_table, nesting, old_rules, old_state, query_context, random,
+    rollback, schema, told, variants,
 };
 pub(crate) use formats::versions::Versions;
 pub(crate) use formats::{entry, snapshots};

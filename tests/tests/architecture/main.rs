@@ -133,8 +133,9 @@ fn modules_use_only_lower_modules() {
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
 /// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A model of the
-/// explorer remembers the results of a pure function.
-const THREAD_LOCAL_FILES: [&str; 16] = [
+/// explorer remembers the results of a pure function, and a migration the feeds that it has read.
+const THREAD_LOCAL_FILES: [&str; 17] = [
+    "raft-actor/src/state_machine/api/dropped_feeds.rs",
     "raft-actor/explorer/src/models/surviving_state/operator.rs",
     "raft-actor/src/contained_panics.rs",
     "raft-actor/sqlite/src/large_values.rs",

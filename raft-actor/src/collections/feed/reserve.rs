@@ -6,8 +6,8 @@
 //! The reserve is no part of the state: it is not saved, and members have different ones. That is safe, because only
 //! the stream of a consumer sees it, and there it turns the answer "compacted" into the events that the log really had.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_actor_core::LogIndex;
@@ -55,6 +55,16 @@ impl<E: Clone> Reserve<E> {
             period_began_ms: 0,
             moves_on_through: LogIndex::ZERO,
         }
+    }
+
+    /// Returns an empty reserve with the same [identity](Self::identity).
+    pub(super) fn for_converted_events<New: Clone>(self) -> Reserve<New> {
+        Reserve { asked: self.asked, ..Reserve::new() }
+    }
+
+    /// Returns a pointer that lives as long as this reserve or a clone of it.
+    pub(super) fn identity(&self) -> Weak<AtomicU64> {
+        Arc::downgrade(&self.asked)
     }
 
     /// Records that a consumer needs the events after this index.

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use serde::de::DeserializeOwned;
 
+use super::dropped_feeds::noting_feeds;
 use super::panics::catch_panic;
 use crate::encoding::decode;
 use crate::encoding::skipped::{Unread, while_surveying};
@@ -23,7 +24,7 @@ pub struct OldState<'a>(pub(crate) &'a [u8]);
 impl OldState<'_> {
     /// `write`: `None` if the old type does not implement `Serialize`.
     pub(crate) fn read<Old: DeserializeOwned + Send>(self, write: Option<WriteOld<Old>>) -> Result<Old, String> {
-        let (old, unread) = Unread::during(|| decode::<Old>(self.0));
+        let (old, unread) = Unread::during(|| noting_feeds(|| decode::<Old>(self.0)));
         let mut old = old.map_err(|error| format!("its old type cannot read the state ({error})"))?;
         if unread.is_empty() {
             return Ok(old);

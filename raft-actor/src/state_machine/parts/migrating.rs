@@ -8,6 +8,7 @@ use std::io::Read;
 use crate::builds::MigrationFailure;
 use crate::encoding::skipped::Unread;
 use crate::state_machine::api::digest::Digest;
+use crate::state_machine::api::dropped_feeds::keeping_gaps_visible;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::old_state::OldState;
 use crate::state_machine::api::panics::catch_panic;
@@ -55,7 +56,7 @@ pub(crate) fn migrate<S: StateMachine>(stored: u32, state: &mut dyn Read) -> Res
     let mut saved = Vec::new();
     state.read_to_end(&mut saved).map_err(|error| failed(format!("the state cannot be read ({error})")))?;
     let run = || {
-        let outcome = catch_panic(|| function(OldState(&saved)));
+        let outcome = keeping_gaps_visible(|| catch_panic(|| function(OldState(&saved))));
         let migrated = outcome.map_err(|panic| failed(format!("it has panicked: {panic}")))?.map_err(failed)?;
         let hash = Digest::of_machine(&migrated).compute(&|| true);
         Ok((migrated, hash.map_err(|error| failed(format!("its result has no digest ({error})")))?.whole))
