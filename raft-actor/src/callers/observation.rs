@@ -45,6 +45,8 @@ pub struct LastSeenAnswer {
     /// A hash of the encoded answer, or 0 if the caller has seen no answer to this query. If builds hash differently, a
     /// caller gets the same answer once more.
     pub(crate) fingerprint: u64,
+    /// Whether the caller follows a feed and has just got events, so that it probably gets the next ones too. It is not sent to other nodes.
+    pub(crate) is_busy: bool,
 }
 
 impl ObservedAnswer {
@@ -88,7 +90,7 @@ impl ObservedAnswer {
 
     /// Returns what a caller passes to wait for the next answer.
     pub fn seen(&self) -> LastSeenAnswer {
-        LastSeenAnswer { index: self.index_in_log.unwrap_or(self.index), fingerprint: self.fingerprint }
+        LastSeenAnswer { index: self.index_in_log.unwrap_or(self.index), fingerprint: self.fingerprint, is_busy: false }
     }
 
     /// Replaces the encoded answer, for a client that wraps the answers of another one.
@@ -157,7 +159,7 @@ impl RequestKind for ObservedReads {
 pub fn encode_observation(query: &[u8], seen: Option<LastSeenAnswer>) -> Bytes {
     match seen {
         None => [&READ[..], query].concat().into(),
-        Some(LastSeenAnswer { index, fingerprint }) => {
+        Some(LastSeenAnswer { index, fingerprint, is_busy: _ }) => {
             [&WAIT[..], &index.get().to_le_bytes(), &fingerprint.to_le_bytes(), query].concat().into()
         }
     }
@@ -180,7 +182,8 @@ pub(crate) fn is_wait(request: &[u8]) -> bool {
 /// Returns what the caller of a waiting request has seen, and its query.
 pub(crate) fn decode_wait(request: &[u8]) -> Option<(LastSeenAnswer, &[u8])> {
     let (mut seen, query) = request.strip_prefix(&WAIT)?.split_at_checked(16)?;
-    Some((LastSeenAnswer { index: LogIndex::new(seen.get_u64_le()), fingerprint: seen.get_u64_le() }, query))
+    let index = LogIndex::new(seen.get_u64_le());
+    Some((LastSeenAnswer { index, fingerprint: seen.get_u64_le(), is_busy: false }, query))
 }
 
 #[cfg(test)]
@@ -190,7 +193,7 @@ mod tests {
 
     #[test]
     fn requests_and_answers_have_their_documented_bytes() {
-        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9 };
+        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9, is_busy: false };
         let wait = encode_observation(b"q", Some(seen));
         assert_eq!(wait, b"\xc1\x81\x07\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0q"[..]);
         assert_eq!(decode_wait(&wait), Some((seen, &b"q"[..])));
@@ -206,7 +209,7 @@ mod tests {
 
     #[test]
     fn mutated_requests_are_refused_or_round_trip() {
-        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9 };
+        let seen = LastSeenAnswer { index: LogIndex::new(7), fingerprint: 9, is_busy: false };
         let read = encode_observation(b"query", None);
         let wait = encode_observation(b"query", Some(seen));
         let mut reads = 0;

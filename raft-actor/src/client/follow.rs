@@ -39,6 +39,8 @@ pub struct FeedBatch<E> {
     pub position: LogIndex,
     /// The history to which the position belongs. Store both for [`follow_from`](RaftClient::follow_from).
     pub history: HistoryId,
+    /// The size of the answer that has brought this batch, in bytes. It is an estimate of the batch's memory.
+    pub encoded_bytes: usize,
 }
 
 /// What a stream knows of its consumer.
@@ -73,7 +75,11 @@ impl Cursor {
         let events = page.into_events()?;
         let position = self.position.max(if is_at_end { observed.index() } else { through });
         let is_news = self.seen.is_none() || position > self.position || !events.is_empty();
-        let seen = if is_at_end { observed.seen() } else { observed.seen().without_answer() };
+        let mut seen = if is_at_end { observed.seen() } else { observed.seen().without_answer() };
+        // The events of the first page may be old. A page that only skips unwanted events shows that the consumer is idle.
+        seen.is_busy =
+            self.seen.as_ref().is_some_and(|(before, _)| !events.is_empty() || (is_at_end && before.is_busy));
+        let encoded_bytes = observed.answer().len();
         let has_ended = observed.is_last && position >= observed.index();
         // A consumer that saved this position would resume without learning of the end.
         let is_news = is_news && !(has_ended && events.is_empty());
@@ -87,7 +93,7 @@ impl Cursor {
             position,
             seen: Some((seen, observed.gaps)),
         };
-        Ok(is_news.then_some(FeedBatch { events, position, history }))
+        Ok(is_news.then_some(FeedBatch { events, position, history, encoded_bytes }))
     }
 }
 

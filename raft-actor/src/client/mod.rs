@@ -207,8 +207,8 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     ///   the answers that the caller has missed.
     /// - With many waiting reads, callers may learn of a change later. Their queries run on the same thread that applies the
     ///   writes. To leave time for the writes, the node pauses between the queries. Those whose answers stay the same get up to 2.5
-    ///   % of the thread's time, and the others up to 25 %. No pause is longer than one second, even after a query during which the
-    ///   process was frozen.
+    ///   % of the thread's time, and the others up to 25 %. The consumers of feeds that have just got events have such shares of
+    ///   their own. No pause is longer than one second, even after a query during which the process was frozen.
     /// - Waiting reads never block a write or the shutdown of the node.
     /// - A `RemoteClient` sends its waiting read to the leader, which holds it for up to ten seconds. The client then sends it
     ///   again automatically.

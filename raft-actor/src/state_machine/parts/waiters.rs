@@ -11,6 +11,9 @@
 //! are more waiters than fit into that share of the thread, they take turns, and wake later. No pause is longer than
 //! [`PAUSE_MAX`]. The first check of a waiter with a topic earns no pause. It costs what any read does, and no write has caused it.
 //! Otherwise the idle waiters would delay all others whenever they are renewed.
+//!
+//! **Idle consumers of a feed do not delay busy ones.** A filter has no topic, so each consumer is checked after each entry. Those that
+//! have just got events take their turns first, in a queue with pauses of its own.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -47,6 +50,8 @@ const BURST: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Maximum time for checks before other work gets the thread.
 const SLICE: Duration = Duration::from_micros(200);
+/// How long a busy waiter stays in its queue while its answer does not change.
+const BUSY_FOR: Duration = Duration::from_secs(10);
 /// Minimum time between two searches for remote waiters whose time is over.
 const PURGE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -144,7 +149,9 @@ impl Waiter {
     }
 
     /// Checks the waiter against the state at `applied`. Returns it if it has to wait on.
-    fn check(self, applied: LogIndex, observe: &ObserveFn<'_>) -> Option<Self> {
+    ///
+    /// Callers with the same answer as `last_answer` share its bytes, so that one large event is not in memory once for each consumer.
+    fn check(self, applied: LogIndex, observe: &ObserveFn<'_>, last_answer: &mut Bytes) -> Option<Self> {
         if self.has_left() {
             return None;
         }
@@ -153,8 +160,11 @@ impl Waiter {
             return Some(self);
         }
         let Some(observed) = observe(&self.query, self.seen.fingerprint).ok()? else { return Some(self) };
+        if observed.answer() != last_answer {
+            last_answer.clone_from(observed.answer());
+        }
         match self.caller {
-            WaiterReply::Local(caller) => drop(caller.send(observed)),
+            WaiterReply::Local(caller) => drop(caller.send(observed.with_answer(last_answer.clone()))),
             WaiterReply::Remote(mut remote) => remote.set_answer(Some(&observed)),
         }
         None
@@ -166,20 +176,70 @@ type ObserveFn<'a> = dyn Fn(&[u8], u64) -> Result<Option<ObservedAnswer>, Failur
 
 struct HeldWaiter {
     waiter: Waiter,
-    /// Whether it has never been checked.
-    is_new: bool,
+    /// When it was first checked. `None` if it is new.
+    since: Option<Time>,
+}
+
+/// Waiters that take turns, and share their pauses.
+struct WaiterQueue {
+    /// The waiters that have not been checked against the present state, in the order of their turns.
+    unchecked: VecDeque<HeldWaiter>,
+    checked: VecDeque<HeldWaiter>,
+    /// The end of the pauses that checks have earned.
+    paused_until: Time,
+}
+
+impl WaiterQueue {
+    fn new() -> Self {
+        Self { unchecked: VecDeque::new(), checked: VecDeque::new(), paused_until: Time::ZERO }
+    }
+
+    fn len(&self) -> usize {
+        self.unchecked.len() + self.checked.len()
+    }
+
+    fn state_changed(&mut self) {
+        if !self.checked.is_empty() {
+            self.unchecked.append(&mut self.checked);
+        }
+    }
+
+    fn clear(&mut self) {
+        self.unchecked = VecDeque::new();
+        self.checked = VecDeque::new();
+    }
+
+    /// Returns when the next waiter may be checked.
+    fn next_turn(&self, now: Time) -> Time {
+        if self.unchecked.is_empty() {
+            Time::NEVER
+        } else {
+            now.after(self.paused_until.since(now).saturating_sub(BURST))
+        }
+    }
+
+    /// Returns the next waiter, unless the queue pauses.
+    fn take_turn(&mut self, now: Time) -> Option<HeldWaiter> {
+        if self.next_turn(now) <= now { self.unchecked.pop_front() } else { None }
+    }
+
+    /// Adds the pause for a check that has run from `began` until `now`.
+    fn earn_pause(&mut self, began: Time, now: Time, share: u32) {
+        let earned = self.paused_until.max(began).after(now.since(began) * share);
+        self.paused_until = earned.min(now.after(BURST + PAUSE_MAX));
+    }
 }
 
 /// The waiting reads of one state machine.
 pub(crate) struct Waiters {
-    /// The waiters that have not been checked against the present state, in the order of their turns.
-    unchecked: VecDeque<HeldWaiter>,
-    checked: VecDeque<HeldWaiter>,
+    /// The consumers of feeds that have just got events.
+    busy: WaiterQueue,
+    others: WaiterQueue,
     /// The checked waiters that have a topic, by that and by a number of their own.
     by_topic: BTreeMap<(u64, u64), HeldWaiter>,
     last_number: u64,
-    /// The end of the pauses that checks have earned.
-    paused_until: Time,
+    /// The answer that a caller has got last. It is empty while no waiter is due.
+    last_answer: Bytes,
     /// Waiters that have left are searched at this time, or when there are this many waiters.
     purge_at: (Time, usize),
     /// When the actor's task will call [`check`](Self::check) next.
@@ -190,11 +250,11 @@ pub(crate) struct Waiters {
 impl Waiters {
     pub(crate) fn new() -> Self {
         Self {
-            unchecked: VecDeque::new(),
-            checked: VecDeque::new(),
+            busy: WaiterQueue::new(),
+            others: WaiterQueue::new(),
             by_topic: BTreeMap::new(),
             last_number: 0,
-            paused_until: Time::ZERO,
+            last_answer: Bytes::new(),
             purge_at: (Time::NEVER, 64),
             task_wakes_at: Time::NEVER,
             wake_task: Arc::default(),
@@ -202,30 +262,34 @@ impl Waiters {
     }
 
     fn len(&self) -> usize {
-        self.unchecked.len() + self.checked.len() + self.by_topic.len()
+        self.busy.len() + self.others.len() + self.by_topic.len()
     }
 
     pub(crate) fn add(&mut self, waiter: Waiter) {
         self.purge_at.0 = self.purge_at.0.min(waiter.until());
-        self.unchecked.push_back(HeldWaiter { waiter, is_new: true });
+        let queue = if waiter.seen.is_busy { &mut self.busy } else { &mut self.others };
+        queue.unchecked.push_back(HeldWaiter { waiter, since: None });
     }
 
     /// The state has changed. Returns whether there are waiters to check.
     pub(crate) fn state_changed(&mut self) -> bool {
-        if !self.checked.is_empty() {
-            self.unchecked.append(&mut self.checked);
-        }
-        !self.unchecked.is_empty()
+        self.busy.state_changed();
+        self.others.state_changed();
+        self.has_unchecked()
+    }
+
+    fn has_unchecked(&self) -> bool {
+        !self.busy.unchecked.is_empty() || !self.others.unchecked.is_empty()
     }
 
     /// Lets the waiters of these topics be checked again, or of all.
     pub(crate) fn wake_topics(&mut self, topics: Option<&[u64]>) {
         let Some(topics) = topics else {
-            return self.unchecked.extend(std::mem::take(&mut self.by_topic).into_values());
+            return self.others.unchecked.extend(std::mem::take(&mut self.by_topic).into_values());
         };
         for topic in topics.iter().take(if self.by_topic.is_empty() { 0 } else { usize::MAX }) {
             while let Some((&key, _)) = self.by_topic.range((*topic, 0)..=(*topic, u64::MAX)).next() {
-                self.unchecked.extend(self.by_topic.remove(&key));
+                self.others.unchecked.extend(self.by_topic.remove(&key));
             }
         }
     }
@@ -239,9 +303,10 @@ impl Waiters {
 
     /// Drops all waiters, so that their callers read linearizably.
     pub(crate) fn interrupt(&mut self) {
-        self.unchecked = VecDeque::new();
-        self.checked = VecDeque::new();
+        self.busy.clear();
+        self.others.clear();
         self.by_topic.clear();
+        self.last_answer = Bytes::new();
     }
 
     /// Checks waiters against the state at `applied`, for one slice of time. Returns when to continue.
@@ -258,30 +323,41 @@ impl Waiters {
         }
         let slice_ends = now.after(SLICE);
         while now < slice_ends
-            && self.paused_until <= now.after(BURST)
-            && let Some(HeldWaiter { waiter, is_new }) = self.unchecked.pop_front()
+            && let Some(HeldWaiter { waiter, since }) = self.busy.take_turn(now).or_else(|| self.others.take_turn(now))
         {
-            let waits_on = waiter.check(applied, observe);
+            let was_busy = waiter.seen.is_busy;
+            let waits_on = waiter.check(applied, observe, &mut self.last_answer);
             let mut share = if waits_on.is_some() { UNCHANGED_SHARE } else { CHANGED_SHARE };
             if let Some(waiter) = waits_on {
                 // A waiter that is ahead of this member waits for any entry.
-                match (waiter.seen.index <= applied).then(|| topic_of(&waiter.query)).flatten() {
-                    Some(topic) => {
-                        self.last_number += 1;
-                        self.by_topic.insert((topic, self.last_number), HeldWaiter { waiter, is_new: false });
-                        if is_new {
-                            share = 0;
-                        }
-                    }
-                    None => self.checked.push_back(HeldWaiter { waiter, is_new: false }),
+                let topic = (waiter.seen.index <= applied).then(|| topic_of(&waiter.query)).flatten();
+                if topic.is_some() && since.is_none() {
+                    share = 0;
                 }
+                self.keep_checked(waiter, topic, since.unwrap_or(now), now);
             }
             let began = std::mem::replace(&mut now, clock.now());
-            let earned = self.paused_until.max(began).after(now.since(began) * share);
-            self.paused_until = earned.min(now.after(BURST + PAUSE_MAX));
+            let queue = if was_busy { &mut self.busy } else { &mut self.others };
+            queue.earn_pause(began, now, share);
         }
-        let pause = self.paused_until.since(now).saturating_sub(BURST);
-        if self.unchecked.is_empty() { self.purge_at.0 } else { now.after(pause).min(self.purge_at.0) }
+        if !self.has_unchecked() {
+            self.last_answer = Bytes::new();
+        }
+        self.busy.next_turn(now).min(self.others.next_turn(now)).min(self.purge_at.0)
+    }
+
+    /// Keeps a waiter whose answer has not changed since its first check.
+    fn keep_checked(&mut self, mut waiter: Waiter, topic: Option<u64>, since: Time, now: Time) {
+        waiter.seen.is_busy &= topic.is_none() && now.since(since) < BUSY_FOR;
+        let held = HeldWaiter { waiter, since: Some(since) };
+        match topic {
+            Some(topic) => {
+                self.last_number += 1;
+                self.by_topic.insert((topic, self.last_number), held);
+            }
+            None if held.waiter.seen.is_busy => self.busy.checked.push_back(held),
+            None => self.others.checked.push_back(held),
+        }
     }
 
     /// Returns the signal for which the task waits.
@@ -315,8 +391,10 @@ impl Waiters {
             earliest = earliest.min(waiter.until());
             !waiter.has_left()
         };
-        self.unchecked.retain_mut(&mut stays);
-        self.checked.retain_mut(&mut stays);
+        for queue in [&mut self.busy, &mut self.others] {
+            queue.unchecked.retain_mut(&mut stays);
+            queue.checked.retain_mut(&mut stays);
+        }
         self.by_topic.retain(|_, waiter| stays(waiter));
         self.purge_at = (earliest.max(now.after(PURGE_INTERVAL)), 2 * self.len() + 64);
     }

@@ -14,15 +14,17 @@ struct Fixture {
     clock: Arc<ManualClock>,
     queries: Cell<u64>,
     topic: Option<u64>,
+    is_busy: bool,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0), topic: None }
+        Self { waiters: Waiters::new(), clock: Arc::default(), queries: Cell::new(0), topic: None, is_busy: false }
     }
 
     fn add(&mut self, index: u64, caller: WaiterReply) {
-        let seen = LastSeenAnswer { index: LogIndex::new(index), fingerprint: fingerprint(b"old") };
+        let seen =
+            LastSeenAnswer { index: LogIndex::new(index), fingerprint: fingerprint(b"old"), is_busy: self.is_busy };
         self.waiters.add(Waiter { query: Bytes::new(), seen, caller });
     }
 
@@ -96,6 +98,37 @@ fn waiter_checks_share_the_thread_and_miss_no_waiter() {
         fixture.clock.now_us.store(next.as_micros(), Ordering::Relaxed);
     }
     assert!(callers.iter_mut().all(|caller| caller.try_recv().is_ok()));
+}
+
+#[test]
+fn busy_waiter_passes_idle_ones_until_it_is_idle_itself() {
+    let mut fixture = Fixture::new();
+    let _idle = Vec::from_iter((0..5_000).map(|_| fixture.add_local(1)));
+    while fixture.check(2, "old") <= fixture.clock.now() {}
+    fixture.is_busy = true;
+    let mut busy = fixture.add_local(2);
+    fixture.check(3, "old");
+    fixture.check(4, "new");
+    assert!(busy.try_recv().is_ok(), "the pause of the others does not hold it up");
+
+    let _silent = fixture.add_local(4);
+    fixture.check(5, "old");
+    assert_eq!(fixture.waiters.busy.len(), 1);
+    fixture.clock.now_us.fetch_add(10_000_000, Ordering::Relaxed);
+    fixture.check(6, "old");
+    assert_eq!(fixture.waiters.busy.len(), 0);
+}
+
+#[test]
+fn callers_share_the_bytes_of_an_equal_answer() {
+    let mut fixture = Fixture::new();
+    let callers = [(); 2].map(|()| fixture.add_local(1));
+    let index = LogIndex::new(2);
+    let observe = |_: &[u8], _| Ok(Some(ObservedAnswer::new(b"new".to_vec().into(), index, Duration::ZERO)));
+    fixture.waiters.check(index, &Clock::of(Arc::clone(&fixture.clock) as _), &observe, &|_| None);
+    let [first, second] = callers.map(|mut caller| caller.try_recv().unwrap());
+    assert_eq!(first.answer().as_ptr(), second.answer().as_ptr());
+    assert!(fixture.waiters.last_answer.is_empty());
 }
 
 #[test]
