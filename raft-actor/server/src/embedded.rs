@@ -28,6 +28,7 @@ use crate::config::ConfigError;
 use crate::connection_limit::ConnectionLimiter;
 use crate::embedded_ports::{BACKLOG, PortOptions};
 use crate::failure::Failure;
+use crate::http::client_end;
 use crate::http::port_data::PortData;
 use crate::http_server::{IdleConnections, ServerSetup, http_server};
 use crate::node_context::RunningNode;
@@ -191,7 +192,9 @@ impl<S> EmbeddedNode<S> {
     /// the server's `on_connect`. Addresses that you have bound yourself stay as they are. Such a server has these limits:
     ///
     /// - An idle connection ends after the server's `keep_alive`, which is five seconds by default. `--http-idle-timeout` has no effect.
-    /// - A client that has stopped reading keeps its connection, and large answers have no budget.
+    /// - A client that has stopped reading keeps its connection, and delays a stop until `--stop-timeout`. Large answers have no budget.
+    /// - Each connection at `--http` has a second file descriptor, through which the node notices a closed tab. With HTTP/2, and at
+    ///   addresses that you have bound yourself, a stream notices that only when it sends something, such as a heartbeat.
     /// - A client whose machine has vanished is noticed after 30 s. But while bytes wait for it, that takes as long as the operating system does.
     /// - There is no `--app`, and `--host-threads` does not set its workers.
     ///
@@ -214,11 +217,12 @@ impl<S> EmbeddedNode<S> {
         if let Err(message) = self.shared.ports.check_for_foreign_server(&port) {
             return self.shared.refuse_options(serving, message).await;
         }
-        let limiter = ConnectionLimiter::default();
+        let limiter = ConnectionLimiter::new(false);
         let server = server.disable_signals().on_connect(move |connection, data| {
             if let Some(socket) = https::socket(connection, data) {
                 http_socket::prepare(socket);
                 limiter.check_connection(socket, data);
+                client_end::observe(socket, data);
             }
         });
         let server = match port.https {

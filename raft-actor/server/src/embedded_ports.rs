@@ -72,6 +72,7 @@ impl PortOptions {
             open_ports::warn_of_plain_tokens(address, "--app");
         }
         let for_operators = ServerSetup { threads: 1, ..setup(listener) };
-        Ok(vec![for_operators, ServerSetup { https, public_port: Some(PublicPort { is_open }), ..setup(public) }])
+        let public_port = Some(PublicPort { is_open });
+        Ok(vec![for_operators, ServerSetup { https, is_public: true, public_port, ..setup(public) }])
     }
 }

@@ -192,9 +192,14 @@ impl Serving {
         let mut servers = Vec::new();
         let idle = IdleConnections::new(idle_timeout);
         for HttpPort { listener, https, data } in self.ports.drain(..) {
-            let threads = if data.application_port.is_some() { app_threads } else { route_threads };
-            let setup =
-                ServerSetup { https, threads, ..ServerSetup::new(listener, data.stalled.clone(), idle.clone()) };
+            let is_public = data.application_port.is_some();
+            let threads = if is_public { app_threads } else { route_threads };
+            let setup = ServerSetup {
+                https,
+                threads,
+                is_public,
+                ..ServerSetup::new(listener, data.stalled.clone(), idle.clone())
+            };
             servers.push(http_server(setup, move || data.app())?);
         }
         self.run_with(servers, Some(idle), pending(), ready(())).await

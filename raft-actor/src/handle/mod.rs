@@ -41,7 +41,7 @@ mod status_report;
 mod status_watch;
 mod transfer;
 #[cfg(feature = "actix-web")]
-mod web;
+pub(crate) mod web;
 #[cfg(feature = "actix-web")]
 pub(crate) use web::NeedsWriteOnce;
 

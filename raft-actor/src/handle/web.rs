@@ -5,6 +5,7 @@ use std::future::{Ready, ready};
 use actix_web::body::BoxBody;
 use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
+use actix_web::http::header::{CACHE_CONTROL, HeaderName, HeaderValue};
 use actix_web::{Error, FromRequest, HttpMessage, HttpRequest, HttpResponse, ResponseError, error, web};
 use raft_actor_core::NodeId;
 use serde::Serialize;
@@ -16,6 +17,9 @@ use super::{
 use crate::callers::ErrorCode;
 use crate::remedy::Remedy;
 use crate::state_machine::StateMachine;
+
+/// The header of all answers that depend on the state. Without it, a browser keeps a 410 for ever, and a proxy may keep any value.
+pub const NO_STORE: (HeaderName, HeaderValue) = (CACHE_CONTROL, HeaderValue::from_static("no-store"));
 
 /// Marks a request whose handle [writes only with `write_once`](crate::web::support::require_write_once).
 pub(crate) struct NeedsWriteOnce;
@@ -71,7 +75,7 @@ struct ErrorBody {
 
 impl ErrorBody {
     fn answer(self, status: StatusCode) -> HttpResponse {
-        HttpResponse::build(status).json(self)
+        HttpResponse::build(status).insert_header(NO_STORE).json(self)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use actix_web::http::header;
 use actix_web::web::Bytes;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, HttpResponseBuilder};
 use futures_util::stream::{self, Stream, StreamExt};
@@ -54,7 +53,7 @@ pub(super) async fn head() -> HttpResponse {
 
 fn headers() -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
-    response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
+    response.content_type("text/event-stream; charset=utf-8");
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
     response

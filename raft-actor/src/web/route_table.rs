@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use actix_web::http::Method;
 use actix_web::http::header::{ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ALLOW, HeaderValue};
-use actix_web::middleware::from_fn;
+use actix_web::middleware::{DefaultHeaders, from_fn};
 use actix_web::web::{self, Payload, ServiceConfig};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, Result};
 use futures_util::future::LocalBoxFuture;
@@ -13,6 +13,7 @@ use super::{
     AdminAccess, BadRequest, Target, address, allow_cross_origin, backup, events, groups, health, membership, purge,
     repair, snapshot, status, transfer,
 };
+use crate::handle::web::NO_STORE;
 use crate::local_secret::LocalRights;
 
 /// The response of a route.
@@ -65,7 +66,8 @@ pub fn add_route(
         };
         Box::pin(async { Ok(response) })
     };
-    let resource = web::resource([path.to_owned(), format!("{path}/")]).to(handler);
+    let resource =
+        web::resource([path.to_owned(), format!("{path}/")]).to(handler).wrap(DefaultHeaders::new().add(NO_STORE));
     if is_shared {
         config.service(resource.wrap(from_fn(allow_cross_origin)));
     } else {

@@ -18,6 +18,7 @@ use super::status::{Freshness, FreshnessQuery};
 pub use super::targets::Target;
 use crate::RaftAdmin;
 use crate::handle::NeedsWriteOnce;
+pub use crate::handle::web::NO_STORE;
 
 /// Makes the `RaftHandle` that a handler extracts from this request refuse all writes but [`write_once`](crate::RaftHandle::write_once)
 /// and `write_sequenced`. That is for a request with a [`retry_header`], if it is unknown whether its route honours that.

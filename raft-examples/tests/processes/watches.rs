@@ -105,7 +105,7 @@ fn watch_tells_its_position_first_while_it_skips_and_last() {
     eventually("the limit holds", || is_limited().then_some(()));
     assert_eq!(send(&node, "GET", "/watch?after=99999", "").status, 410);
     let before = put();
-    let mut ids = lines(&node, "prefix=quiet").filter(|line| !line.is_empty());
+    let mut ids = lines(&node, "prefix=quiet").filter(|line| !["", "event: position", "data"].contains(&line.as_str()));
     let id = |line: String| line.strip_prefix("id: ").map(|id| id.parse::<u64>().expect("an index"));
     assert!(ids.next().and_then(id).expect("the first line") >= before);
     let last = (0..40).fold(0, |_, _| put());

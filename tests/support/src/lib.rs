@@ -4,6 +4,8 @@
 
 #[cfg(feature = "browser")]
 mod browser;
+#[cfg(feature = "browser")]
+pub mod firefox;
 pub mod fuzz;
 pub mod length;
 #[cfg(feature = "browser")]

@@ -9,6 +9,7 @@ use actix_web::http::StatusCode;
 use actix_web::web::{Json, Path};
 use actix_web::{FromRequest, HttpRequest, HttpResponse, ResponseError};
 use raft_actor::RaftClient;
+use raft_actor::internal::web::NO_STORE;
 use raft_actor::messages::HandlesCommand;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -83,7 +84,7 @@ impl ResponseError for EntityError {
     }
 
     fn error_response(&self) -> HttpResponse {
-        HttpResponse::build(self.status_code()).json(ErrorBody {
+        HttpResponse::build(self.status_code()).insert_header(NO_STORE).json(ErrorBody {
             error: self.http_status_and_name().1,
             maybe_applied: self.maybe_applied(),
             leader_id: (),

@@ -5,13 +5,16 @@
 
 use std::sync::Arc;
 
-use actix_web::body::MessageBody;
+use actix_web::body::{BodySize, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::{ConnectionType, StatusCode, header};
 use actix_web::middleware::Next;
 use actix_web::{Error, HttpMessage, HttpRequest, HttpResponse, ResponseError};
+use raft_actor::internal::web::NO_STORE;
 use raft_actor::web::{is_foreign_page, precondition};
 
+use super::abandoned_body::AbandonedBody;
+use super::client_end::ClientEnd;
 use super::paths::{EmbeddedAt, is_hidden, operator_path};
 use super::request_errors::InvalidRequest;
 use super::revocable_body::RevocableBody;
@@ -52,7 +55,8 @@ pub(crate) async fn check_request(
         .or_else(|| check_application(&request).err().map(|invalid| invalid.error_response()))
         .or_else(|| chaos::add_current_node(&mut request));
     let mut answer = match refusal {
-        Some(refusal) => {
+        Some(mut refusal) => {
+            refusal.headers_mut().insert(NO_STORE.0, NO_STORE.1);
             let is_event_source =
                 request.headers().get(header::ACCEPT).is_some_and(|types| types == "text/event-stream");
             let refusal = if is_event_source && operator_path(request.request()).is_none() {
@@ -65,7 +69,11 @@ pub(crate) async fn check_request(
         None => {
             let answer = next.call(request).await.map_err(|error| cors_headers.clone().add_to_error(error))?;
             if answers::is_long(answer.response().body()) {
-                let answer = answer.map_into_boxed_body();
+                let mut answer = answer.map_into_boxed_body();
+                if answer.response().body().size() == BodySize::Stream {
+                    let client = ClientEnd::of(answer.request());
+                    answer = answer.map_body(|_, body| AbandonedBody::wrap(body, client));
+                }
                 let answer = match chaos::or_killed(access::revocation(answer.request()), answer.request()) {
                     None => answer,
                     Some(revoked) => answer.map_body(|head, body| RevocableBody::wrap(head, body, revoked)),
@@ -155,7 +163,7 @@ pub fn retry_if_unavailable(response: HttpResponse) -> HttpResponse {
     }
     let why = response.error().map_or_else(|| "this node cannot serve a stream now".to_owned(), ToString::to_string);
     let mut stream = HttpResponse::Ok();
-    stream.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
+    stream.content_type("text/event-stream; charset=utf-8").insert_header(NO_STORE);
     if !response.head().keep_alive() {
         stream.force_close();
     }

@@ -3,8 +3,12 @@
 //! # Connections
 //! - Idle connections may use a quarter of the process's file descriptors, and at most 4 096. The node closes each further one after
 //!   five to ten seconds. The others stay open for `--http-idle-timeout`, and at most five seconds longer.
-//! - A new connection has five seconds to send its first request, and gets 408 otherwise.
-//! - A node that stops closes its idle connections, and does not wait for their timeout.
+//! - A new connection is idle until its first byte. It then has five seconds for the head of that request, and gets 408 otherwise.
+//! - The application's routes get no new connection once the process has used five eighths of its file descriptors, or all but 1 536 if
+//!   that is more. The routes for operators get further ones. The public can reach these only on `--http`, so give it `--app`.
+//! - A streamed answer ends when its client has closed its side of the connection, and the answer has been silent for 15 s.
+//! - A node that stops closes its idle connections, and does not wait for their timeout. Nor does it wait for the reader of
+//!   server-sent events.
 //! - TCP's keepalive probes end the connection of a client whose machine has vanished, after 65 s.
 //! - Every connection has `TCP_NODELAY`, so the events of a stream leave at once.
 //!
@@ -90,11 +94,13 @@
 //!   Use HTTPS, and keep the header out of your logs.
 //! - A fast hash is enough for a random key. A password needs a slow one, such as Argon2.
 
+mod abandoned_body;
 pub(crate) mod access;
 pub mod answers;
 pub mod bodies;
 pub(crate) mod body;
 pub(crate) mod chaos;
+pub(crate) mod client_end;
 mod cors;
 pub(crate) mod current_node;
 mod events;

@@ -3,6 +3,7 @@
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, ResponseError};
 use raft_actor::internal::ErrorCode;
+use raft_actor::internal::web::NO_STORE;
 use serde_json::json;
 
 use crate::access::Role;
@@ -131,6 +132,6 @@ impl ResponseError for InvalidRequest {
             body["maybe_applied"] = json!(maybe_applied);
             body["leader_id"] = json!(null);
         }
-        HttpResponse::build(self.status_code()).json(body)
+        HttpResponse::build(self.status_code()).insert_header(NO_STORE).json(body)
     }
 }

@@ -11,6 +11,10 @@ use actix_web::web::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
+pub(super) fn is_event_stream(head: &ResponseHead) -> bool {
+    head.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"))
+}
+
 /// A body that ends as soon as a future is ready. Only a stream of events ends in order, and only between two events.
 /// Any other body ends with an error, so that no client takes a part of a backup for all of it.
 pub(super) struct RevocableBody {
@@ -22,9 +26,7 @@ pub(super) struct RevocableBody {
 
 impl RevocableBody {
     pub(super) fn wrap(head: &ResponseHead, body: BoxBody, revoked: LocalBoxFuture<'static, ()>) -> BoxBody {
-        let kind = head.headers().get(CONTENT_TYPE);
-        let has_events = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"));
-        BoxBody::new(Self { body, revoked, has_events, is_between_events: true })
+        BoxBody::new(Self { body, revoked, has_events: is_event_stream(head), is_between_events: true })
     }
 }
 
@@ -38,7 +40,9 @@ impl MessageBody for RevocableBody {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Bytes, Self::Error>>> {
         if self.revoked.poll_unpin(context).is_ready() {
             let is_complete = self.has_events && self.is_between_events;
-            return Poll::Ready((!is_complete).then(|| Err("the client's token was revoked during its answer".into())));
+            return Poll::Ready(
+                (!is_complete).then(|| Err("the client has lost its right to the rest of this answer".into())),
+            );
         }
         let chunk = Pin::new(&mut self.body).poll_next(context);
         if let Poll::Ready(Some(Ok(chunk))) = &chunk {

@@ -11,7 +11,7 @@ use actix_web::http::header::{ALLOW, HeaderValue, LOCATION};
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use futures_util::{FutureExt, TryFutureExt};
 use raft_actor::StateMachine;
-use raft_actor::internal::web::{AdminRoute, Answer, Methods, add_route};
+use raft_actor::internal::web::{AdminRoute, Answer, Methods, NO_STORE, add_route};
 use raft_actor::web::JsonError;
 use raft_actor::web::page;
 
@@ -45,7 +45,8 @@ pub(crate) fn add_all(config: &mut web::ServiceConfig, application: &Application
 /// The page finds the other routes relative to its own path, so that has to lie within the scope.
 async fn redirect_to_page(http: HttpRequest) -> HttpResponse {
     let query = http.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
-    HttpResponse::TemporaryRedirect().insert_header((LOCATION, format!("{}{SCOPED_PAGE}{query}", http.path()))).finish()
+    let location = (LOCATION, format!("{}{SCOPED_PAGE}{query}", http.path()));
+    HttpResponse::TemporaryRedirect().insert_header(location).insert_header(NO_STORE).finish()
 }
 
 /// Passes all requests to the handler that the application has given for its own port.

@@ -28,6 +28,10 @@ fn with_tls(https: https::Config, stalled: StalledReaders, idle: IdleConnections
     use std::rc::Rc;
 
     use actix_service::{Service, ServiceFactory, ServiceFactoryExt, fn_factory};
+    use tokio::sync::Semaphore;
+
+    /// Maximum number of concurrent handshakes on a thread, as in actix-tls.
+    const HANDSHAKES_MAX: usize = 256;
 
     let https::Config { mut tls, is_optional } = https;
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -36,18 +40,19 @@ fn with_tls(https: https::Config, stalled: StalledReaders, idle: IdleConnections
     if !is_optional {
         return boxed::factory(handshake.map(move |stream| Connection::new(stream, &stalled, &idle)));
     }
-    // The limit on concurrent handshakes must not hold up the plain connections, so no service here asks whether it is ready.
+    // The limit of actix-tls on concurrent handshakes would hold up the plain connections too. So a semaphore takes its place.
     boxed::factory(fn_factory(move || {
         let created = ServiceFactory::<TcpStream>::new_service(&handshake, ());
         let stalled = stalled.clone();
         let idle = idle.clone();
         async move {
-            let shared = Rc::new((created.await?, stalled, idle));
+            let shared = Rc::new((created.await?, Semaphore::new(HANDSHAKES_MAX), stalled, idle));
             Ok::<_, ()>(fn_service(move |socket: TcpStream| {
                 let shared = Rc::clone(&shared);
                 async move {
-                    let (handshake, stalled, idle) = &*shared;
+                    let (handshake, handshakes, stalled, idle) = &*shared;
                     if begins_with_tls(&socket).await {
+                        let _permit = handshakes.acquire().await.map_err(drop)?;
                         Ok::<_, ()>(Connection::new(handshake.call(socket).await?, stalled, idle))
                     } else {
                         Ok(Connection::new(socket, stalled, idle))

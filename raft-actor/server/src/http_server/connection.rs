@@ -19,7 +19,7 @@ use actix_web::rt::net::TcpStream;
 use futures_util::future::LocalBoxFuture;
 use raft_actor::web::Metrics;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 use super::idle::{IdleConnections, IdleTimer};
@@ -103,6 +103,7 @@ pub(crate) struct ConnectionState {
     is_blocked: Cell<bool>,
     resets: Cell<bool>,
     is_closed_by_client: Cell<bool>,
+    sends_events: Cell<bool>,
     /// The number of its [`ConnectionInUse`].
     uses: Cell<usize>,
     stop: Cell<StopPhase>,
@@ -117,6 +118,11 @@ impl ConnectionState {
     /// Returns whether the client sends no more. It may still wait for an answer, but a browser does not.
     pub(crate) fn is_closed_by_client(&self) -> bool {
         self.is_closed_by_client.get()
+    }
+
+    /// Says whether the present answer has server-sent events. Their reader resumes at another node, so a stop does not wait for it.
+    pub(crate) fn set_sends_events(&self, sends_events: bool) {
+        self.sends_events.set(sends_events);
     }
 
     #[cfg(test)]
@@ -193,14 +199,23 @@ pub(super) struct Connection {
     idle: IdleTimer,
     /// Is ready when the server begins to stop. `None` after that.
     stop_signal: Option<LocalBoxFuture<'static, ()>>,
+    /// The byte that [`wait_for_request`](Self::wait_for_request) has read, until the server takes it.
+    first_byte: Option<u8>,
 }
 
 impl Connection {
     pub(super) fn new(stream: impl ByteStream, stalled: &StalledReaders, idle: &IdleConnections) -> Self {
         let stalled = stalled.clone();
         let idle = IdleTimer::start(idle);
-        let connection =
-            Self { stream: Box::new(stream), state: Rc::default(), stalled, stall: None, idle, stop_signal: None };
+        let connection = Self {
+            stream: Box::new(stream),
+            state: Rc::default(),
+            stalled,
+            stall: None,
+            idle,
+            stop_signal: None,
+            first_byte: None,
+        };
         #[cfg(target_os = "linux")]
         if let Some(socket) = connection.socket() {
             // Without these options, the connection only needs more memory, and for longer.
@@ -213,6 +228,12 @@ impl Connection {
     /// Lets the connection finish its present request after `stop_signal`, and take no further one.
     pub(super) fn end_after(&mut self, stop_signal: impl Future<Output = ()> + 'static) {
         self.stop_signal = Some(Box::pin(stop_signal));
+    }
+
+    /// Waits for the first byte of a request, as an idle connection does. Fails if the connection ends before.
+    pub(super) async fn wait_for_request(&mut self) -> io::Result<()> {
+        self.first_byte = Some(self.read_u8().await?);
+        Ok(())
     }
 
     /// Returns whether the stop of the server has ended this connection.
@@ -237,11 +258,15 @@ impl Connection {
     }
 
     /// Passes on the result of a write or a flush. Returns an error in place of `Pending` once the reader has taken nothing
-    /// for too long.
+    /// for too long, or if a stop would have to wait for the reader of events.
     fn limit_stall<T>(&mut self, context: &mut Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if result.is_ready() {
             self.stall = None;
             return result;
+        }
+        if self.state.sends_events.get() && self.state.stop.get() != StopPhase::Serving {
+            self.state.reset_on_close();
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         self.state.is_blocked.set(true);
         let period = self.stalled.stall_max / STALL_TIMERS;
@@ -265,6 +290,10 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         // A read without bytes is the end of the stream, after which the server closes the connection in order.
         if self.poll_stop(context) {
+            return Poll::Ready(Ok(()));
+        }
+        if let Some(byte) = self.first_byte.take() {
+            buffer.put_slice(&[byte]);
             return Poll::Ready(Ok(()));
         }
         // A client that sends requests and reads no answers would otherwise pile them up in the server's buffer.

@@ -12,6 +12,8 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
+use crate::connection_limit::open_files_max;
+
 /// How often a connection that is in use is checked. After one whole period without use, it needs a place.
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
 /// Maximum number of places. Each connection keeps its buffers, and a thread of actix-server accepts no more than 25 600.
@@ -52,11 +54,8 @@ impl IdleConnections {
 
 /// Returns a quarter of the limit of open files, which can change while the process runs.
 fn places_max() -> usize {
-    #[cfg(unix)]
-    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return usize::try_from(files / 4).map_or(PLACES_MAX, |places| places.min(PLACES_MAX));
-    }
-    PLACES_MAX
+    let quarter = open_files_max().and_then(|files| usize::try_from(files / 4).ok());
+    quarter.map_or(PLACES_MAX, |places| places.min(PLACES_MAX))
 }
 
 type Place = watch::Receiver<()>;

@@ -10,7 +10,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use raft_actor::RaftHandle;
 
 use super::key_value::KvStateMachine;
-use super::{no_such_route, read, write, wrong_method};
+use super::{NO_STORE, no_such_route, read, write, wrong_method};
 
 /// The routes below `/kv/`.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,9 +33,9 @@ pub(super) async fn dispatch<S: KvStateMachine>(
     http: HttpRequest,
     raft: RaftHandle<S>,
     body: web::Payload,
-) -> actix_web::Result<HttpResponse> {
+) -> HttpResponse {
     let place = route_of(http.match_info().unprocessed());
-    match (place, http.method()) {
+    let answer = match (place, http.method()) {
         (Some(KeyRoute::Key), &Method::PUT) => write::put(http, raft, body).await,
         (Some(KeyRoute::Key), &Method::GET | &Method::HEAD) => read::get(http, raft).await,
         (Some(KeyRoute::Key), &Method::DELETE) => write::delete(http, raft).await,
@@ -43,7 +43,10 @@ pub(super) async fn dispatch<S: KvStateMachine>(
         (Some(KeyRoute::Swap), &Method::POST) => write::compare_and_swap(http, raft, body).await,
         (Some(KeyRoute::Swap), _) => Ok(wrong_method("POST").await),
         (None, _) => Ok(no_such_route(http).await),
-    }
+    };
+    let mut response = answer.unwrap_or_else(HttpResponse::from_error);
+    response.headers_mut().insert(NO_STORE.0, NO_STORE.1);
+    response
 }
 
 /// Returns the route that a path matches. `path` is the part after `/kv`.

@@ -21,6 +21,8 @@
 //! string, which cannot contain any other encoding.
 
 use actix_web::guard::{self, fn_guard};
+use actix_web::http::header::{CACHE_CONTROL, HeaderName, HeaderValue};
+use actix_web::middleware::DefaultHeaders;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use raft_actor_server::http::{operator_routes, wrong_method};
 
@@ -42,6 +44,9 @@ use key_value::KvStateMachine;
 pub use request::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 pub use request_errors::InvalidRequest;
 
+/// The header of all answers, because a cache would serve old values.
+const NO_STORE: (HeaderName, HeaderValue) = (CACHE_CONTROL, HeaderValue::from_static("no-store"));
+
 /// Registers all routes. The application's data must contain the node's `RaftHandle<Store>`.
 pub fn store_routes(config: &mut web::ServiceConfig) {
     config.configure(data_routes).configure(operator_routes::<Store>);
@@ -50,6 +55,7 @@ pub fn store_routes(config: &mut web::ServiceConfig) {
 /// Registers the routes that are about keys.
 pub(super) fn data_routes(config: &mut web::ServiceConfig) {
     add_key_routes::<Store>(config);
+    let no_store = || DefaultHeaders::new().add(NO_STORE);
     let only_posts = web::to(|| wrong_method("POST"));
     let only_reads = || web::to(|| wrong_method("GET, HEAD"));
     let reads = || web::route().guard(guard::Any(guard::Get()).or(guard::Head()));
@@ -57,10 +63,16 @@ pub(super) fn data_routes(config: &mut web::ServiceConfig) {
         .service(
             web::resource(["/txn", "/txn/"])
                 .route(web::post().to(transaction::transaction))
-                .default_service(only_posts),
+                .default_service(only_posts)
+                .wrap(no_store()),
         )
-        .service(web::resource("/kv").route(reads().to(read::list)).default_service(only_reads()))
-        .service(web::resource(["/watch", "/watch/"]).route(reads().to(watch::watch)).default_service(only_reads()));
+        .service(web::resource("/kv").route(reads().to(read::list)).default_service(only_reads()).wrap(no_store()))
+        .service(
+            web::resource(["/watch", "/watch/"])
+                .route(reads().to(watch::watch))
+                .default_service(only_reads())
+                .wrap(no_store()),
+        );
 }
 
 /// Registers the routes of the plain map, without times to live, listings and watches. The application's data must contain

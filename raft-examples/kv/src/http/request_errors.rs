@@ -165,6 +165,6 @@ impl ResponseError for InvalidRequest {
             body["maybe_applied"] = json!(maybe_applied);
             body["leader_id"] = json!(null);
         }
-        HttpResponse::build(self.status_code()).json(body)
+        HttpResponse::build(self.status_code()).insert_header(super::NO_STORE).json(body)
     }
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::InvalidRequest;
+use super::answers::AnswerBudget;
 use super::request::{check_key_length, parse_query, parse_timeout, refuse_foreign_or_conditional};
 use crate::store::{self, Answer, Change, Query, Store, Watch};
 
@@ -62,6 +63,8 @@ async fn begin(http: &HttpRequest, raft: RaftHandle<Store>) -> actix_web::Result
     let now = feed_position(&raft, timeout).await?;
     let after = after.unwrap_or(now);
     let query = move |after| Watch { prefix: prefix.clone(), after };
+    let permit = tokio::time::timeout(timeout, AnswerBudget::of(http).page_read()).await;
+    let _permit = permit.map_err(|_| InvalidRequest::TooManyAnswers { maybe_applied: false })?;
     let history = match raft.follow_from(history, after, query.clone()).next().await {
         Some(Err(FollowError::Compacted(compacted))) => return Ok(compacted_response(compacted)),
         Some(Err(FollowError::Read(error))) => return Err(explained(&raft.admin())(error)),
@@ -126,8 +129,8 @@ fn upgrade_pending<S: StateMachine>(raft: &RaftHandle<S>, version: u32) -> actix
 
 fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
     let detail = format!(
-        "the changes before index {oldest} are forgotten, or the index is not of this cluster's history, as after a restore; \
-         list the keys again, and watch from the listing's index"
+        "the changes before index {oldest} are forgotten, or the index lies beyond this cluster's log, or a restore has lost it, or \
+         `history` is that of another cluster; list the keys again, and watch from the listing's index"
     );
     HttpResponse::Gone().json(json!({ "error": "compacted", "oldest": oldest, "detail": detail }))
 }

@@ -4,21 +4,20 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use actix_web::web::{self, Json, Path, ServiceConfig};
+use actix_web::web::{self, Bytes, Json, Path, ServiceConfig};
 use actix_web::{HttpResponse, HttpServer};
 use clap::Parser;
+use futures_util::{StreamExt, stream};
 use raft_actor::prelude::*;
 use raft_actor_server::http::EventStream;
 use raft_actor_server::{EmbeddedError, NodeOptions, Server};
 use raft_test_clusters::{
     Client, DEADLINE, PendingResponse, Process, ProcessCluster, Program, eventually, service_args,
 };
-use serde_json::json;
 
 use super::Site;
 use super::services::send;
 use crate::kv;
-use crate::tab::Tab;
 
 const TEST: &str = "protections::both_servers::idle_connection_ends_only_at_its_timeout";
 const KIND_VARIABLE: &str = "KIND_OF_SERVER";
@@ -30,6 +29,15 @@ const PAGE: &str = r#"<!doctype html><link rel="icon" href="data:,"><script>
     const source = new EventSource("/notes/news");
     source.onmessage = (message) => notes.push(JSON.parse(message.data)[1]);
     source.onopen = () => { window.raft = true; };
+    window.positions = 0;
+    source.addEventListener("position", () => { positions += 1; });
+    window.messages = [];
+    window.listen = (path) => { new EventSource(path).onmessage = (message) => messages.push(message.data); return true; };
+    window.statusOf = async (headers) => {
+        const answer = await fetch("/notes/quiet", { headers });
+        await (answer.ok ? answer.body.cancel() : answer.text());
+        return answer.status;
+    };
 </script>"#;
 
 #[replicated]
@@ -70,6 +78,23 @@ async fn watch_from_read(board: RaftHandle<Board>, events: EventStream) -> actix
     Ok(events.after(first.index).follow(&board, query).await)
 }
 
+/// Sends one event and a half, and breaks at the first note of the topic `break`. A client that resumes is told its id.
+async fn break_within_event(board: RaftHandle<Board>, request: actix_web::HttpRequest) -> HttpResponse {
+    let mut response = HttpResponse::Ok();
+    response.content_type("text/event-stream");
+    if let Some(id) = request.headers().get("Last-Event-ID").and_then(|id| id.to_str().ok()) {
+        return response.body(format!("retry: 3600000\ndata: resumed after {id}\n\n"));
+    }
+    let notes = board.follow(LogIndex::ZERO, |after| board::Notes { topic: "break".to_owned(), after });
+    let begun = stream::iter([Ok(Bytes::from("retry: 100\nid: 1\ndata: whole\n\nid: 2\ndata: ha"))]);
+    response.streaming(begun.chain(notes.map(|_| Err("the stream breaks"))))
+}
+
+/// A stream of the application's own, without heartbeats.
+async fn stay_silent() -> HttpResponse {
+    HttpResponse::Ok().streaming(stream::iter([std::io::Result::Ok(Bytes::from("hello\n\n"))]).chain(stream::pending()))
+}
+
 async fn answer_slowly() -> &'static str {
     tokio::time::sleep(Duration::from_millis(300)).await;
     "at last"
@@ -78,6 +103,7 @@ async fn answer_slowly() -> &'static str {
 fn routes(app: &mut ServiceConfig) {
     app.service(web::resource("/notes/{topic}").get(watch).post(pin));
     app.route("/after-read", web::get().to(watch_from_read)).route("/slow", web::get().to(answer_slowly));
+    app.route("/broken", web::get().to(break_within_event)).route("/silent", web::get().to(stay_silent));
     app.route("/large", web::get().to(async || vec![b'x'; 7 << 20]));
     app.route("/page", web::get().to(async || HttpResponse::Ok().content_type("text/html").body(PAGE)));
 }
@@ -106,7 +132,14 @@ pub(super) fn board(site: &Site, kind: &str, more: &str) -> Process {
     board
 }
 
-fn metric(node: &Client, name: &str) -> u64 {
+/// Returns a cluster of boards that has a leader.
+pub(super) fn board_cluster(size: usize) -> ProcessCluster {
+    let mut cluster = ProcessCluster::new(Program::test(TEST), kv::ELECTION_TIMEOUT_MS).with_founders(size, "");
+    cluster.nodes.iter_mut().for_each(|node| _ = node.variables.insert(KIND_VARIABLE.into(), "serve".into()));
+    cluster.elected()
+}
+
+pub(super) fn metric(node: &Client, name: &str) -> u64 {
     node.send("GET", "/raft/metrics", b"").expect("an answer").metric(name).expect("the node has this metric")
 }
 
@@ -133,15 +166,23 @@ fn idle_connection_ends_only_at_its_timeout() -> std::io::Result<()> {
         let node = board(&site, kind, more).serving();
         let mut connection = TcpStream::connect(site.cluster.ports.http(0))?;
         assert!(ask_whether_live(&mut connection)?.starts_with("HTTP/1.1 200"));
-        std::io::Result::Ok((connection, node, site))
+        let unused = TcpStream::connect(site.cluster.ports.http(0))?;
+        std::io::Result::Ok(([connection, unused], node, site))
     };
     let patient = OWN_SERVERS.map(|kind| open(kind, ""));
     // These connections are younger, and end later than those of an `HttpServer` would.
     for hasty in OWN_SERVERS.map(|kind| open(kind, "--http-idle-timeout 7s")) {
-        assert_eq!(hasty?.0.read(&mut [0; 1024])?, 0);
+        let (connections, _node, _site) = hasty?;
+        for mut connection in connections {
+            connection.set_read_timeout(Some(DEADLINE))?;
+            assert_eq!(connection.read(&mut [0; 1024])?, 0);
+        }
     }
     for patient in patient {
-        assert!(ask_whether_live(&mut patient?.0)?.starts_with("HTTP/1.1 200"));
+        let (connections, _node, _site) = patient?;
+        for mut connection in connections {
+            assert!(ask_whether_live(&mut connection)?.starts_with("HTTP/1.1 200"));
+        }
     }
     Ok(())
 }
@@ -173,12 +214,16 @@ fn closed_tab_frees_its_socket_and_its_read_and_no_other_route_is_cancelled() ->
         node.served("POST", "/notes/other", "[]", &[("Idempotency-Key", "first")]);
         let descriptors = || std::fs::read_dir(format!("/proc/{}/fd", process.id())).expect("Linux lists them").count();
         let before = descriptors();
-        let open = |_| {
-            let mut tab = PendingResponse::get(&node, "/notes/quiet");
+        let open = |path| {
+            let mut tab = PendingResponse::get(&node, path);
             tab.read_response("\n\n");
             tab
         };
-        let tabs = Vec::from_iter((0..30).map(open));
+        let mut tabs = Vec::from(["/notes/quiet"; 30].map(open));
+        // These end only after a silence, so one kind of server has them.
+        if kind == "run" {
+            tabs.extend(["/silent"; 30].map(open));
+        }
         assert_eq!(metric(&node, "raft_http_watches"), 30, "{kind}");
         drop(tabs);
         eventually("the tabs are freed", || {
@@ -202,38 +247,4 @@ fn browser_is_never_told_that_a_stream_is_unavailable() {
         let answer = send(&site.client(), "GET", "/after-read", "", &[("Accept", "text/event-stream")]);
         assert!(answer.starts_with("200 retry: "), "{kind}: {answer}");
     }
-}
-
-#[test]
-fn event_source_gets_each_event_once_although_its_leader_is_killed() {
-    let mut cluster = ProcessCluster::new(Program::test(TEST), kv::ELECTION_TIMEOUT_MS).with_founders(3, "");
-    cluster.nodes.iter_mut().for_each(|node| _ = node.variables.insert(KIND_VARIABLE.into(), "serve".into()));
-    let mut cluster = cluster.elected();
-    let leader = cluster.await_leader();
-    let writer = cluster.clients[(leader + 1) % 3].clone();
-    let Some(mut tab) = Tab::navigate(&format!("{}/page", cluster.clients[leader].base()), 800, 600) else { return };
-
-    let mut expected = Vec::new();
-    let mut pin = |numbers: std::ops::Range<u32>| {
-        for number in numbers {
-            let notes = [format!("{number}"), format!("<b>{number}</b>\n\nid: 1\ndata: \"forged\"\r\n\r\n")];
-            for topic in ["news", "other"] {
-                let key = format!("{topic}-{number}");
-                writer.served(
-                    "POST",
-                    &format!("/notes/{topic}"),
-                    &json!(notes).to_string(),
-                    &[("Idempotency-Key", &key)],
-                );
-            }
-            expected.extend(notes);
-        }
-    };
-    pin(0..10);
-    cluster.nodes[leader].kill();
-    pin(10..20);
-    cluster.nodes[leader].restart();
-    pin(20..30);
-    tab.wait_for("notes.at(-2) === '29'");
-    assert_eq!(tab.get::<Vec<String>>("notes"), expected);
 }

@@ -3,6 +3,7 @@
 mod advice;
 mod backups;
 mod both_servers;
+mod caches;
 mod defaults;
 mod embedded;
 mod embedded_mains;
@@ -14,6 +15,8 @@ mod public_port;
 mod reloads;
 mod requests;
 mod services;
+mod streams;
+mod streams_in_browsers;
 
 use std::process::{Command, Stdio};
 

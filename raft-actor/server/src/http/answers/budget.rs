@@ -8,6 +8,9 @@ use actix_web::HttpRequest;
 use raft_actor::web::Metrics;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+/// Maximum number of pages of feeds that are being read. A full page has about 1 MiB.
+const PAGE_READS_MAX: usize = 32;
+
 /// A part of the budget. Each kind of answer has its own, so that readers who stall on one kind delay no other kind.
 #[derive(Debug, Clone, Copy)]
 pub enum Share {
@@ -15,7 +18,7 @@ pub enum Share {
     Values,
     /// Lists of many values: 80 MiB.
     Listings,
-    /// Streams of changes: 64 MiB.
+    /// Streams of changes: 32 MiB. As much again is for the [pages that are being read](AnswerBudget::page_read).
     Watches,
     /// All other answers, such as the page: 16 MiB.
     Others,
@@ -28,7 +31,7 @@ impl Share {
         match self {
             Self::Values => 96 << 20,
             Self::Listings => 80 << 20,
-            Self::Watches => 64 << 20,
+            Self::Watches => 32 << 20,
             Self::Others => 16 << 20,
         }
     }
@@ -44,6 +47,7 @@ impl Share {
 pub struct AnswerBudget {
     shares: [Arc<Semaphore>; Share::ALL.len()],
     watch_turn: Arc<Semaphore>,
+    page_reads: Arc<Semaphore>,
     waiting_bytes: Arc<AtomicU64>,
     open_watches: Arc<AtomicU64>,
 }
@@ -54,6 +58,7 @@ impl Default for AnswerBudget {
         Self {
             shares,
             watch_turn: Arc::new(Semaphore::new(1)),
+            page_reads: Arc::new(Semaphore::new(PAGE_READS_MAX)),
             waiting_bytes: Arc::default(),
             open_watches: Arc::default(),
         }
@@ -63,7 +68,16 @@ impl Default for AnswerBudget {
 /// Bytes of the budget. Dropping the claim returns them.
 pub struct Claim {
     permit: OwnedSemaphorePermit,
-    _counted: Counted,
+    counted: Counted,
+}
+
+impl Claim {
+    /// Returns all but this many bytes to the budget.
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        let surplus = self.permit.num_permits().saturating_sub(bytes);
+        drop(self.permit.split(surplus));
+        self.counted = Counted::new(&self.counted.0, self.permit.num_permits() as u64);
+    }
 }
 
 /// An amount that a gauge includes until this is dropped.
@@ -109,10 +123,16 @@ impl AnswerBudget {
     }
 
     fn count(&self, permit: OwnedSemaphorePermit) -> Claim {
-        Claim { _counted: Counted::new(&self.waiting_bytes, permit.num_permits() as u64), permit }
+        Claim { counted: Counted::new(&self.waiting_bytes, permit.num_permits() as u64), permit }
     }
 
-    /// Waits for the turn to encode changes. Only the watch that has it may hold changes without a claim.
+    /// Waits until a request may read a page of a feed, whose size it cannot know before. Keep the permit until you have dropped the page,
+    /// or have a claim for it.
+    pub async fn page_read(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.page_reads).acquire_owned().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for the turn to encode a large page of changes.
     pub async fn watch_turn(&self) -> OwnedSemaphorePermit {
         Arc::clone(&self.watch_turn).acquire_owned().await.expect("the semaphore is never closed")
     }

@@ -1,7 +1,7 @@
 //! Keeps the memory of answers bounded while they wait for their readers.
 //!
 //! Unread answers of more than 64 KiB share a budget of 256 MiB, of which each kind of answer has its own [`Share`]. Health checks do not
-//! count, nor do events and backups, which are sent in small pieces.
+//! count, nor do `/raft/events` and backups, which are sent in small pieces.
 //!
 //! The server sends every long answer in small pieces, and closes the connection of a reader that has stopped. It refuses a large
 //! answer with 503 if [`Share::Others`] is used up. A route that would rather wait claims its bytes before it builds the answer:

@@ -15,6 +15,7 @@ use actix_web::web::Bytes;
 
 use super::budget::{AnswerBudget, Claim, Share};
 use crate::http::request_errors::InvalidRequest;
+use crate::http::revocable_body::is_event_stream;
 use crate::http_server::ConnectionInUse;
 
 /// Size of an answer up to which it needs nothing of the [`AnswerBudget`].
@@ -47,6 +48,7 @@ pub(crate) fn pace(answer: ServiceResponse) -> ServiceResponse {
         }
     }
     let connection = ConnectionInUse::of(&http);
+    connection.set_sends_events(is_event_stream(head.head()));
     ServiceResponse::new(http, head.set_body(PacedBody { size, body: Some(body), rest, claim, connection }.boxed()))
 }
 
@@ -58,6 +60,12 @@ struct PacedBody {
     rest: Bytes,
     claim: Option<Claim>,
     connection: ConnectionInUse,
+}
+
+impl Drop for PacedBody {
+    fn drop(&mut self) {
+        self.connection.set_sends_events(false);
+    }
 }
 
 impl MessageBody for PacedBody {

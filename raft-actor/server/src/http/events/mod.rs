@@ -1,27 +1,30 @@
 //! Sends a feed to browsers as server-sent events.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::future::{Ready, poll_fn, ready};
-use std::io;
 use std::sync::Arc;
-use std::task::Poll;
+use std::time::Duration;
 
 use actix::Message;
 use actix_web::dev::Payload;
-use actix_web::http::{Method, header};
-use actix_web::web::Bytes;
+use actix_web::http::Method;
 use actix_web::{FromRequest, HttpMessage, HttpRequest, HttpResponse, HttpResponseBuilder, ResponseError};
-use futures_util::stream::{BoxStream, LocalBoxStream, iter};
-use futures_util::{Stream, StreamExt};
-use raft_actor::client::FeedBatch;
+use futures_util::future::{LocalBoxFuture, select};
+use futures_util::stream::BoxStream;
+use futures_util::{FutureExt, StreamExt};
+use raft_actor::client::{FeedBatch, RequestError};
+use raft_actor::internal::web::NO_STORE;
 use raft_actor::messages::HandlesQuery;
-use raft_actor::prelude::{Compacted, FeedEvent, FeedPage, FollowError, LogIndex, RaftClient};
+use raft_actor::prelude::{FeedEvent, FeedPage, FollowError, LogIndex, RaftClient};
 use serde::Serialize;
 use serde_json::json;
+use tokio::time::timeout;
 
+use super::answers::AnswerBudget;
+use super::client_end::ClientEnd;
 use super::middleware::{WantsEvents, is_from_event_source, retry_if_unavailable};
 use super::request_errors::InvalidRequest;
-use crate::http_server::ConnectionInUse;
+use super::revocable_body::RevocableBody;
 
 mod event_id;
 mod lines;
@@ -30,11 +33,13 @@ mod tests;
 mod watch_body;
 
 use event_id::EventId;
-use lines::{Item, lines};
+use lines::pages;
 use watch_body::watch_body;
 
 /// An index after which no feed has an event.
 const END_OF_ALL_LOGS: LogIndex = LogIndex::new(u64::MAX / 2);
+/// How long a client that resumes waits for its turn to read a page, before it is told to try again.
+const PAGE_READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// Answers a request with the events of a [`Feed`](raft_actor::collections::Feed), for a browser's `EventSource`. A route takes it as an
 /// argument.
@@ -67,19 +72,32 @@ const END_OF_ALL_LOGS: LogIndex = LogIndex::new(u64::MAX / 2);
 /// - The data of each message is the event as JSON. An event that JSON cannot hold, such as a map whose keys are tuples, is logged, and
 ///   becomes a message of the type `unencodable`.
 /// - When its node fails, a browser connects again with `Last-Event-ID`, at any node. It misses no event, and gets none twice.
-/// - If the feed has forgotten the next events, or a restore has cut off that position, the answer is 410 `compacted`. The browser then gives
-///   up: `onerror` finds the `readyState` `CLOSED`. Let the page load its data again, and open a new `EventSource`. It also gives up at an error
-///   of a proxy, such as 502.
+/// - Between the events, the stream tells its position in an `id` line. Firefox ignores an `id` without `data`, so a request with
+///   `Accept: text/event-stream` gets it in a message of the type `position`, whose data is empty. `onmessage` does not see that.
+/// - If the feed has forgotten the next events, or a restore or a migration has dropped them, the answer is 410 `compacted`. The browser
+///   then gives up: `onerror` finds the `readyState` `CLOSED`. Let the page load its data again, and open a new `EventSource`. It also gives
+///   up at an error of a proxy, such as 502.
+/// - An id does not name its cluster. So if you wipe a cluster and found it again, a tab that is still open may resume in the new one, and
+///   miss the events up to its old id. Reload such tabs.
 /// - An `EventSource` never gets a 503 from such a route, but an empty stream, so that it tries again.
-/// - A quiet stream gets a heartbeat every ten seconds. A closed tab frees its socket and its waiting read at once. In an `HttpServer` of
-///   your own, that takes two heartbeats.
+/// - A quiet stream gets a heartbeat every ten seconds. A closed tab frees its socket and its waiting read at once.
+/// - All streams of a node share a [budget](super::answers), and wait for their turn if it is used up. A stream gives its share back if its
+///   reader stops, and encodes the events again later. If the reader has got a part of an event that then has other bytes, as a `HashMap`
+///   does, the connection breaks, and the browser resumes before that event.
+/// - Each stream is a consumer of the feed, and has its [costs](raft_actor::collections::Feed#costs).
 /// - A browser sends no token, so let [`roles`](crate::Server::roles) return `None` for the route. Without HTTP/2, which a proxy can add,
 ///   a browser opens at most six connections to one host.
-#[derive(Debug)]
 pub struct EventStream {
     http: HttpRequest,
     /// `None` if the stream begins with the next event.
     start: Option<EventId>,
+    end: Option<LocalBoxFuture<'static, ()>>,
+}
+
+impl fmt::Debug for EventStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EventStream").field("http", &self.http).field("start", &self.start).finish_non_exhaustive()
+    }
 }
 
 impl FromRequest for EventStream {
@@ -94,7 +112,7 @@ impl FromRequest for EventStream {
             let detail = "Last-Event-ID is not the id of an event of this stream".to_owned();
             return ready(Err(InvalidRequest::BadParameter { detail }.into()));
         }
-        ready(Ok(Self { http: http.clone(), start }))
+        ready(Ok(Self { http: http.clone(), start, end: None }))
     }
 }
 
@@ -104,6 +122,18 @@ impl EventStream {
     #[must_use]
     pub fn after(self, index: LogIndex) -> Self {
         Self { start: self.start.or(Some(EventId::after(index))), ..self }
+    }
+
+    /// Ends the stream when `end` is ready, for example when a login expires: `events.until(tokio::time::sleep(time_left))`. A browser then
+    /// connects again, so the route checks its rights anew. It misses no event if they still hold. After several calls, the earliest end counts.
+    #[must_use]
+    pub fn until(self, end: impl Future + 'static) -> Self {
+        let end = end.map(drop).boxed_local();
+        let end = match self.end {
+            Some(earlier) => select(earlier, end).map(drop).boxed_local(),
+            None => end,
+        };
+        Self { end: Some(end), ..self }
     }
 
     /// Returns the response. `client` is a handle, a nested actor or an entity. `query` is that of [`RaftClient::follow`], so its handler
@@ -121,30 +151,44 @@ impl EventStream {
     {
         let query = Arc::new(query);
         let query = move |after| query(after);
-        let start = match self.start {
-            Some(start) => start,
-            None => match client.ask_stamped(query(END_OF_ALL_LOGS)).await {
-                Ok(now) => EventId::after(now.index),
-                Err(error) => return self.refuse(error.into()),
-            },
+        // This read has no events, so it needs no budget. And a group without a leader fails here, before it takes the turns of others.
+        let start = match (client.ask_stamped(query(END_OF_ALL_LOGS)).await, self.start) {
+            (Ok(now), None) => EventId::after(now.index),
+            (Err(error), None) => return self.refuse(error.into()),
+            (Err(error), Some(_)) if error.is_temporary() => return self.refuse(error.into()),
+            (_, Some(start)) => start,
         };
-        let first_events = match client.follow_batches(start.index, query.clone()).next().await {
-            Some(Ok(batch)) => batch.events,
-            Some(Err(FollowError::Read(error))) => return self.refuse(error.into()),
-            Some(Err(FollowError::Compacted(compacted))) => return compacted_response(compacted),
-            None => Vec::new(),
-        };
-        // The first answer is linearizable, so it has the whole command that the client has got in part.
-        let mut rest_of_command = Vec::new();
-        let mut after = start.index;
-        if start.further > 0 {
-            after = after.next();
-            let count = first_events.iter().take_while(|event| event.index == after).count();
-            write_events(&first_events[..count], start.further, &mut rest_of_command);
+        if self.start.is_some()
+            && let Some(refusal) = self.check_start(start, client.follow_batches(start.index, query.clone())).await
+        {
+            return refusal;
         }
+        let write = move |events: &[FeedEvent<E>], lines: &mut Vec<u8>| {
+            let is_begun = events[0].index == start.index.next();
+            write_events(events, if is_begun { start.further } else { 0 }, lines);
+        };
         let client = client.clone();
-        let follow = move |after| items(client.follow_batches(after, query.clone()), write_command);
-        self.respond(after, rest_of_command, Box::new(follow))
+        self.respond(start, Box::new(move |after| pages(client.follow_batches(after, query.clone()), write)))
+    }
+
+    /// Returns the answer for a client that cannot resume at `start`. `batches` begin there.
+    async fn check_start<E, Error: ResponseError + 'static>(
+        &self,
+        start: EventId,
+        mut batches: BoxStream<'static, Result<FeedBatch<E>, FollowError<Error>>>,
+    ) -> Option<HttpResponse> {
+        let Ok(_permit) = timeout(PAGE_READ_WITHIN, AnswerBudget::of(&self.http).page_read()).await else {
+            return Some(self.refuse(InvalidRequest::TooManyAnswers { maybe_applied: false }.into()));
+        };
+        match batches.next().await? {
+            Ok(batch) => {
+                // The first answer is linearizable, so it has the command that the client has got in part, unless a restore has lost it.
+                let begun = batch.events.iter().take_while(|event| event.index == start.index.next());
+                (begun.count() < start.further).then(|| compacted_response(batch.position.next()))
+            }
+            Err(FollowError::Compacted(compacted)) => Some(compacted_response(compacted.oldest)),
+            Err(FollowError::Read(error)) => Some(self.refuse(error.into())),
+        }
     }
 
     fn refuse(&self, error: actix_web::Error) -> HttpResponse {
@@ -152,16 +196,17 @@ impl EventStream {
         if is_from_event_source(&self.http) { retry_if_unavailable(response) } else { response }
     }
 
-    fn respond(self, after: LogIndex, first: Vec<u8>, follow: Follow) -> HttpResponse {
+    fn respond(self, start: EventId, follow: watch_body::Follow) -> HttpResponse {
         if self.http.method() == Method::HEAD {
             return response_head().body(actix_web::body::None::new());
         }
-        let connection = ConnectionInUse::of(&self.http);
-        // The server polls a body after each read, so this needs no waker.
-        let is_closed =
-            poll_fn(move |_| if connection.is_closed_by_client() { Poll::Ready(()) } else { Poll::Pending });
-        let first = (!first.is_empty()).then(|| Ok(Bytes::from(first)));
-        response_head().streaming(iter(first).chain(body(&self.http, after, follow)).take_until(is_closed))
+        let client = ClientEnd::of(&self.http);
+        let is_closed = poll_fn(move |context| client.poll_closed(context));
+        let response = response_head().streaming(watch_body(&self.http, start, follow).take_until(is_closed));
+        match self.end {
+            Some(end) => response.map_body(|head, body| RevocableBody::wrap(head, body, end)),
+            None => response,
+        }
     }
 }
 
@@ -169,7 +214,8 @@ impl EventStream {
 ///
 /// `follow` returns the batches after an index, and is called again if the reader falls behind. `write` gets the events of one command,
 /// and appends their lines. Only the last event may have a number as its `id`, which must be the command's index. This function adds
-/// the heartbeats, and keeps the memory within the [budget](super::answers).
+/// the positions and the heartbeats of an `EventStream`, and keeps the memory within the [budget](super::answers). If you read a page
+/// yourself before, to check the position, do that with a [permit](AnswerBudget::page_read).
 pub fn feed_response<E: 'static, Error: Display + 'static>(
     http: &HttpRequest,
     after: LogIndex,
@@ -179,51 +225,16 @@ pub fn feed_response<E: 'static, Error: Display + 'static>(
     if http.method() == Method::HEAD {
         return response_head().body(actix_web::body::None::new());
     }
-    response_head().streaming(body(http, after, Box::new(move |after| items(follow(after), write))))
-}
-
-type Follow = Box<dyn Fn(LogIndex) -> LocalBoxStream<'static, Item>>;
-
-fn body(http: &HttpRequest, after: LogIndex, follow: Follow) -> impl Stream<Item = io::Result<Bytes>> + use<> {
-    watch_body(http, after, move |after| lines(after, follow(after)))
+    let follow = Box::new(move |after| pages(follow(after), write));
+    response_head().streaming(watch_body(http, EventId::after(after), follow))
 }
 
 fn response_head() -> HttpResponseBuilder {
     let mut response = HttpResponse::Ok();
-    response.content_type("text/event-stream; charset=utf-8").insert_header((header::CACHE_CONTROL, "no-cache"));
+    response.content_type("text/event-stream; charset=utf-8").insert_header(NO_STORE);
     // Without this header, nginx would collect the events in its buffer.
     response.insert_header(("x-accel-buffering", "no"));
     response
-}
-
-/// Each command is encoded only when the stream gets to it.
-fn items<E: 'static, Error: Display + 'static>(
-    batches: BoxStream<'static, Result<FeedBatch<E>, Error>>,
-    write: fn(&[FeedEvent<E>], &mut Vec<u8>),
-) -> LocalBoxStream<'static, Item> {
-    let items_of = move |batch: Result<FeedBatch<E>, Error>| {
-        let (events, last) = match batch {
-            Ok(FeedBatch { events, position, .. }) => {
-                let skips = events.last().is_none_or(|last| last.index < position);
-                (events, skips.then_some(Item::Position(position)))
-            }
-            Err(error) => (Vec::new(), Some(Item::End(error.to_string()))),
-        };
-        let mut written = 0;
-        let commands = std::iter::from_fn(move || {
-            let command = events[written..].chunk_by(|one, next| one.index == next.index).next()?;
-            written += command.len();
-            let mut lines = Vec::new();
-            write(command, &mut lines);
-            Some(Item::Command(command[0].index, lines))
-        });
-        iter(commands.chain(last))
-    };
-    batches.flat_map(items_of).boxed_local()
-}
-
-fn write_command<E: Serialize>(events: &[FeedEvent<E>], lines: &mut Vec<u8>) {
-    write_events(events, 0, lines);
 }
 
 /// Writes the events of one command, except for the first `skipped` ones.
@@ -247,10 +258,12 @@ fn write_event(id: EventId, json: serde_json::Result<String>, lines: &mut Vec<u8
     lines.extend(format!("id: {id}\n{kind}data: {}\n\n", json.replace(['\r', '\n'], " ")).bytes());
 }
 
-fn compacted_response(Compacted { oldest, .. }: Compacted) -> HttpResponse {
+fn compacted_response(oldest: LogIndex) -> HttpResponse {
     let detail = format!(
-        "the events before index {oldest} are forgotten, or the position is not of this cluster's history, as after a restore; load \
+        "the events before index {oldest} are forgotten, or the position lies beyond this cluster's log, or a restore has lost it; load \
          the data again, and open a new stream"
     );
-    HttpResponse::Gone().json(json!({ "error": "compacted", "oldest": oldest, "detail": detail }))
+    HttpResponse::Gone()
+        .insert_header(NO_STORE)
+        .json(json!({ "error": "compacted", "oldest": oldest, "detail": detail }))
 }

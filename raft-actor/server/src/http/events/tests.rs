@@ -2,12 +2,12 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 
 use actix_web::body::{BoxBody, MessageBody};
+use actix_web::http::header;
 use actix_web::test::TestRequest;
 use raft_actor::prelude::*;
 use raft_test_support::wait::eventually_async;
 
 use super::*;
-use crate::http::answers::AnswerBudget;
 
 #[replicated]
 #[derive(Default)]
@@ -100,13 +100,32 @@ async fn refusal_lets_a_browser_return_only_if_that_can_help() -> Result<(), cra
     let board = cluster.node(1);
     board.pin(vec!["a".to_owned()]).await?;
     board.forget().await?;
-    for (id, status) in [("0", 410), ("1000000", 410), ("first", 400)] {
-        assert_eq!(open(board, resuming(id)).await.status(), status, "{id}");
+    let within_unknown_command = format!("{}+1", board.pin(Vec::new()).await?);
+    for (id, status) in [("0", 410), ("1000000", 410), (&within_unknown_command, 410), ("first", 400)] {
+        let response = open(board, resuming(id)).await;
+        assert_eq!(response.status(), status, "{id}");
+        assert_eq!(response.headers().get(header::CACHE_CONTROL), Some(&NO_STORE.1), "{id}");
     }
     board.shutdown().await;
     assert_eq!(open(board, TestRequest::get()).await.status(), 503);
     let browser = TestRequest::get().insert_header((header::ACCEPT, "text/event-stream"));
     assert_eq!(open(board, browser).await.status(), 200);
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn route_ends_its_stream() -> Result<(), crate::BoxError> {
+    let cluster = LocalCluster::<Board>::start(1).await?;
+    let board = cluster.node(1);
+    let (log_out, logged_out) = tokio::sync::oneshot::channel::<()>();
+    let events = EventStream::extract(&TestRequest::get().to_http_request()).await.expect("it has no id");
+    let events = events.until(logged_out).until(std::future::pending::<()>());
+    let mut body = events.follow(board, |after| board::Notes { after }).await.into_body();
+    let mut next = async || poll_fn(|context| Pin::new(&mut body).poll_next(context)).await;
+    assert!(next().await.is_some_and(|position| position.is_ok()));
+    drop(log_out);
+    board.pin(vec!["secret".to_owned()]).await?;
+    assert!(next().await.is_none());
     Ok(())
 }
 

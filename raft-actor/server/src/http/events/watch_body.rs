@@ -1,295 +1,277 @@
-//! Sends the events of a watch, and gives their memory back while the reader does not take them.
+//! Sends the events of a watch within the budget.
 //!
-//! A watch can be read again from any position. So one that has to wait for its reader keeps its events only for a moment,
-//! and only if the budget has room. Otherwise it drops them, and reads them again when the reader is ready. A watch is
-//! therefore never refused or ended for lack of memory, and one that is stalled costs two pieces.
+//! **A watch holds a large page only with a claim.** It can be read again from any position. So if the budget has no room for a page, the
+//! watch drops it at once, waits for room, and reads it again. It does the same if its reader stops. A watch is therefore never ended for
+//! lack of memory, and one that is stalled costs three pieces. A page that fits into one piece needs no claim, so small events never wait.
 //!
-//! Watches take turns to encode their changes. So other requests, such as health checks, are answered in between when many
-//! watches get a large value at once.
+//! **No event is put together from two encodings.** Equal values may have other bytes, as a `HashMap` does. So a watch continues within a
+//! command only if the bytes that it has sent are the same again. Otherwise it fails, and the client resumes after its last whole event.
+//!
+//! **The client always knows its position.** The watch tells it first of all, while it skips unwanted events, after a silence, and last of
+//! all.
 
-use std::collections::VecDeque;
-use std::future::poll_fn;
+use std::hash::{DefaultHasher, Hasher};
 use std::io;
-use std::ops::Range;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
 use actix_web::HttpRequest;
 use actix_web::web::Bytes;
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt, stream};
 use raft_actor::LogIndex;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio::time::timeout;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
 
-use crate::http::answers::{AnswerBudget, Claim, PIECE_BYTES, Share};
+use super::event_id::EventId;
+use super::lines::{Lines, Page, Pages, PositionForm};
+use crate::http::answers::{AnswerBudget, Claim, Share};
+use crate::http::middleware::is_from_event_source;
+use crate::http_server::ConnectionInUse;
 
-/// What a stream of changes holds besides the lines that it has returned: a page of the feed, which has up to 1 MiB and
-/// one more value.
-const PAGE_BYTES: usize = 2 << 20;
-/// How long a watch keeps its events for a reader that takes nothing, and how long it waits for room in the budget.
-const WAIT_MAX: Duration = Duration::from_secs(2);
-/// Number of pieces that wait for the connection. With two, a stream that was opened again gets past its first line and
-/// sends a piece of a change, also without room in the budget.
-const QUEUED_PIECES: usize = 2;
+#[cfg(test)]
+mod tests;
+
+/// Maximum number of bytes that the connection gets at once. Its buffer keeps that size, so this is a cost of each open stream.
+const PIECE_BYTES: usize = 4 << 10;
+/// The claim for a full page of about 1 MiB, before it is encoded.
+const FULL_PAGE_BYTES: usize = 5 << 19;
+/// Maximum time without data. The position is then sent again. That keeps proxies from closing the connection, and fails if the
+/// client has closed it.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// How long a watch keeps its page for a reader that takes nothing, if other watches need the room, and if they do not.
+const STALL_MAX_IF_NEEDED: Duration = Duration::from_millis(500);
+const STALL_MAX: Duration = Duration::from_secs(10);
+/// How long a slow reader keeps a page that other watches need the room of. It may then still finish its command.
+const TURN_MAX: Duration = Duration::from_secs(2);
+
+/// Returns the pages after an index.
+pub(super) type Follow = Box<dyn Fn(LogIndex) -> Pages>;
 
 type PieceSender = mpsc::Sender<io::Result<Bytes>>;
 
-/// Returns the body of a watch. `open` returns the server-sent events after an index, in chunks of whole events. It is
-/// called again with the last `id:` that was sent, as a client would resume.
-pub(super) fn watch_body<Chunks, Open>(
+/// Returns the body of a watch for a client that has all events through `start`.
+pub(super) fn watch_body(
     http: &HttpRequest,
-    after: LogIndex,
-    open: Open,
-) -> impl Stream<Item = io::Result<Bytes>> + use<Chunks, Open>
-where
-    Chunks: Stream<Item = Bytes> + 'static,
-    Open: Fn(LogIndex) -> Chunks + 'static,
-{
+    start: EventId,
+    follow: Follow,
+) -> impl Stream<Item = io::Result<Bytes>> + use<> {
     let budget = AnswerBudget::of(http);
-    let (sender, mut receiver) = mpsc::channel(QUEUED_PIECES);
+    let form = if is_from_event_source(http) { PositionForm::NamedEvent } else { PositionForm::IdOnly };
+    let (sender, mut receiver) = mpsc::channel(1);
     let counted = budget.open_watch();
+    // The server does not poll the body of a stalled reader, so a task has to give the page back.
     actix_web::rt::spawn(async move {
         let _counted = counted;
-        let mut watch = WatchSender { budget, sender: &sender, position: Position { after, begun: None }, claim: None };
+        let mut watch = Watch { budget, sender: &sender, form, position: start, begun: None };
         tokio::select! {
             () = sender.closed() => {}
-            () = watch.run(open) => {}
+            () = watch.run(follow) => {}
         }
     });
-    stream::poll_fn(move |context| receiver.poll_recv(context))
+    let connection = ConnectionInUse::of(http);
+    stream::poll_fn(move |context| if connection.is_blocked() { Poll::Pending } else { receiver.poll_recv(context) })
 }
 
-/// How far a watch has been sent.
-struct Position {
-    /// The id of the last event that was sent completely.
-    after: LogIndex,
-    /// The id of an event that was sent in part, and the number of its bytes that were sent.
-    begun: Option<(Option<LogIndex>, usize)>,
-}
-
-struct WatchSender<'a> {
+struct Watch<'a> {
     budget: AnswerBudget,
     sender: &'a PieceSender,
-    position: Position,
-    claim: Option<Claim>,
+    form: PositionForm,
+    /// The client's position after the last block that was sent completely.
+    position: EventId,
+    /// Set while the watch has dropped a block that it has sent in part. Nothing may come before the rest.
+    begun: Option<BegunBlock>,
 }
 
-/// Why a stream of chunks is dropped.
+/// The part of a block that was sent.
+#[derive(PartialEq, Eq)]
+struct BegunBlock {
+    index: LogIndex,
+    bytes: usize,
+    hash: u64,
+}
+
+impl BegunBlock {
+    fn new(index: LogIndex, sent: &[u8]) -> Self {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(sent);
+        Self { index, bytes: sent.len(), hash: hasher.finish() }
+    }
+
+    fn is_continued_by(&self, lines: &Lines) -> bool {
+        let Some(first) = lines.blocks.first() else { return false };
+        self.bytes < first.end && *self == Self::new(first.index, &lines.bytes[..self.bytes])
+    }
+}
+
+/// Why a watch drops its pages.
 enum Interruption {
-    /// The reader is behind. The dropped changes needed this many bytes of the budget, if there were any.
-    ReaderIsBehind(Option<usize>),
-    Ended,
+    /// The budget has no room, or the reader is behind. The dropped page has needed this many bytes.
+    Dropped { needed: usize },
+    /// The watch cannot go on, for this reason.
+    Ended(Option<String>),
 }
 
-impl WatchSender<'_> {
-    async fn run<Chunks: Stream<Item = Bytes>>(&mut self, open: impl Fn(LogIndex) -> Chunks) {
-        while let Interruption::ReaderIsBehind(needed) = self.send_chunks(open(self.position.after)).await {
-            self.claim = None;
-            drop(self.sender.reserve_many(QUEUED_PIECES).await);
-            if let Some(bytes) = needed {
-                self.claim = timeout(WAIT_MAX, self.budget.claim(Share::Watches, bytes)).await.ok();
-            }
-        }
-        self.claim = None;
-        if self.position.begun.is_some() {
-            let _ = self.sender.send(Err(io::Error::other("a watch has ended within a change"))).await;
-        }
-    }
-
-    async fn send_chunks(&mut self, chunks: impl Stream<Item = Bytes>) -> Interruption {
-        let mut chunks = pin!(chunks);
-        let mut expects_changes = self.claim.is_some();
-        while let Some((chunk, turn)) = self.next_in_turn(chunks.as_mut()).await {
-            let mut turn = Some(turn);
-            let Some(mut batch) = Batch::resume(chunk, &self.position) else { break };
-            let needed = batch.chunk.len() + PAGE_BYTES;
-            expects_changes &= !batch.has_changes();
-            while !batch.events.is_empty() {
-                if turn.is_some() && self.sender.capacity() == 0 {
-                    // The turn lasts for as long as the connection takes the pieces at once.
-                    tokio::task::yield_now().await;
+impl Watch<'_> {
+    async fn run(&mut self, follow: Follow) {
+        self.send(Ok(self.form.lines(self.position, None).into())).await;
+        let mut claim = None;
+        let why = loop {
+            match self.send_pages(follow(self.position.index), claim).await {
+                Interruption::Ended(why) => break why,
+                Interruption::Dropped { needed } => {
+                    // Only a watch whose reader takes bytes asks for room. The page may have grown until there is some.
+                    drop(self.sender.reserve().await);
+                    let room = self.budget.claim(Share::Watches, needed.max(FULL_PAGE_BYTES));
+                    claim = Some(self.with_heartbeats(room).await);
                 }
-                let Ok(slot) = self.sender.try_reserve() else {
-                    turn = None;
-                    self.claim = self.budget.try_claim(Share::Watches, needed, self.claim.take());
-                    if self.claim.is_some() && matches!(timeout(WAIT_MAX, self.sender.reserve()).await, Ok(Ok(_))) {
-                        continue;
-                    }
-                    return Interruption::ReaderIsBehind(batch.has_changes().then_some(needed));
-                };
-                slot.send(Ok(batch.take_piece(&mut self.position)));
             }
-            // A claim that was made before the stream was opened is kept until its changes have arrived.
-            if !expects_changes {
-                self.claim = None;
-            }
-        }
-        Interruption::Ended
+        };
+        let last = match self.begun {
+            None => Ok(self.form.lines(self.position, why.as_deref()).into()),
+            Some(_) => Err(io::Error::other("a watch cannot complete an event, so its client has to resume")),
+        };
+        self.send(last).await;
     }
 
-    /// Returns the next chunk, and the turn in which it was encoded. While there is none, other watches have the turn.
-    async fn next_in_turn(
-        &self,
-        mut chunks: Pin<&mut impl Stream<Item = Bytes>>,
-    ) -> Option<(Bytes, OwnedSemaphorePermit)> {
+    /// `claim` is for the first page.
+    async fn send_pages(&mut self, mut pages: Pages, mut claim: Option<Claim>) -> Interruption {
+        // The first page comes at once. Later ones come from waiting reads, which the node answers one after the other.
+        let permit = self.with_heartbeats(self.budget.page_read()).await;
+        let mut first = timeout(SILENCE_MAX, pages.next()).await.ok();
+        drop(permit);
         loop {
-            let turn = self.budget.watch_turn().await;
-            if let Poll::Ready(chunk) = poll_fn(|context| Poll::Ready(chunks.as_mut().poll_next(context))).await {
-                return Some((chunk?, turn));
-            }
-            drop(turn);
-            // Sleep until the stream wakes this task.
-            let mut is_woken = false;
-            poll_fn(|_| if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending }).await;
-        }
-    }
-}
-
-/// A chunk, and those of its events that are not sent yet.
-struct Batch {
-    chunk: Bytes,
-    events: VecDeque<Event>,
-}
-
-/// The lines of a chunk up to an empty one: a change, a position or a comment. All changes of a transaction count as
-/// one, because only the last has an id from which the stream can be opened again.
-#[derive(Default)]
-struct Event {
-    bytes: Range<usize>,
-    id: Option<LogIndex>,
-    is_change: bool,
-}
-
-impl Batch {
-    /// Finds the events of a chunk. If a change was sent in part, nothing may come before its rest. Returns `None` if the
-    /// chunk continues with another change.
-    fn resume(chunk: Bytes, position: &Position) -> Option<Self> {
-        let mut events = VecDeque::new();
-        let mut event = Event::default();
-        for line in str::from_utf8(&chunk).ok()?.split_inclusive('\n') {
-            event.bytes.end += line.len();
-            event.is_change |= line.starts_with("data:");
-            if let Some(id) = line.strip_prefix("id:") {
-                event.id = id.trim().parse().ok().map(LogIndex::new);
-            }
-            let end = event.bytes.end;
-            if (line == "\n" && (event.id.is_some() || !event.is_change)) || end == chunk.len() {
-                events.push_back(std::mem::replace(&mut event, Event { bytes: end..end, ..Event::default() }));
+            let next = match first.take() {
+                Some(first) => first,
+                None => self.with_heartbeats(pages.next()).await,
+            };
+            let page = match next {
+                Some(Ok(page)) => page,
+                Some(Err(why)) => return Interruption::Ended(Some(why)),
+                None => return Interruption::Ended(None),
+            };
+            if let Err(interruption) = self.send_page(page, claim.take()).await {
+                return interruption;
             }
         }
-        if let Some((id, sent)) = position.begun {
-            events.drain(..events.iter().take_while(|event| !event.is_change).count());
-            if events.front().is_some_and(|first| first.id != id || first.bytes.len() <= sent) {
-                return None;
-            }
-        }
-        Some(Self { chunk, events })
     }
 
-    fn has_changes(&self) -> bool {
-        self.events.iter().any(|event| event.is_change)
-    }
-
-    /// Returns whole events that fit into a piece, or else a part of the first one. The piece is a copy, so that it does
-    /// not keep the chunk in memory.
-    fn take_piece(&mut self, position: &mut Position) -> Bytes {
-        let first = &self.events[0];
-        let sent = position.begun.take().map_or(0, |(_, sent)| sent);
-        let start = first.bytes.start + sent;
-        let mut end = start + PIECE_BYTES;
-        if first.bytes.end > end {
-            position.begun = Some((first.id, sent + PIECE_BYTES));
-        } else {
-            let fitting = self.events.iter().take_while(|event| event.bytes.end <= end).count();
-            for event in self.events.drain(..fitting) {
-                end = event.bytes.end;
-                position.after = event.id.unwrap_or(position.after);
-            }
-        }
-        Bytes::copy_from_slice(&self.chunk[start..end])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-    use std::rc::Rc;
-
-    use actix_web::test::TestRequest;
-    use futures_util::StreamExt;
-
-    use super::*;
-
-    /// Returns the lines of change number `index`. Every third one needs several pieces.
-    fn change(index: u64) -> String {
-        format!("id: {index}\ndata: {}\n\n", "ä".repeat(if index.is_multiple_of(3) { PIECE_BYTES } else { 10 }))
-    }
-
-    /// Returns a stream that tells its position, and then has the changes up to number 4.
-    fn changes_after(after: LogIndex) -> impl Stream<Item = Bytes> {
-        let changes: String = (after.get() + 1..=4).map(change).collect();
-        stream::iter([format!("id: {after}\n\n").into(), changes.into()])
-    }
-
-    async fn after_other_tasks<T>(piece: T) -> T {
-        for _ in 0..5 {
+    async fn send_page(&mut self, page: Page, earlier: Option<Claim>) -> Result<(), Interruption> {
+        // JSON is seldom twice as large as the page.
+        let estimate = 2 * page.bytes;
+        let mut claim = earlier;
+        let mut turn = None;
+        if page.bytes > PIECE_BYTES {
+            claim = Some(self.claim_now(estimate, claim)?);
+            // Watches take turns, so that other requests, such as health checks, are answered between two large pages.
+            turn = Some(self.budget.watch_turn().await);
             tokio::task::yield_now().await;
         }
-        piece
-    }
-
-    /// Returns the changes that a body contains, and whether it has ended in order.
-    async fn read(body: impl Stream<Item = io::Result<Bytes>>) -> (String, bool) {
-        let pieces: Vec<_> = body.collect().await;
-        let bytes: Vec<u8> = pieces.iter().flatten().flatten().copied().collect();
-        let text = String::from_utf8_lossy(&bytes);
-        (
-            text.split_inclusive("\n\n").filter(|event| event.contains("data:")).collect(),
-            pieces.iter().all(Result::is_ok),
-        )
-    }
-
-    #[actix_rt::test]
-    async fn watch_without_room_sends_each_byte_once() {
-        let budget = AnswerBudget::default();
-        let _others = budget.try_claim(Share::Watches, usize::MAX, None).expect("all of the share");
-        let http = TestRequest::get().app_data(budget).to_http_request();
-        let opened = Rc::new(Cell::new(0));
-        let count = Rc::clone(&opened);
-        let body = watch_body(&http, LogIndex::ZERO, move |after| {
-            count.update(|count| count + 1);
-            changes_after(after)
-        });
-        // The reader is slower than the watch.
-        let body = body.then(after_other_tasks);
-        assert_eq!(read(body).await, ((1..=4).map(change).collect(), true));
-        assert!(opened.get() > 1, "it has dropped its events instead of waiting with them");
-    }
-
-    #[actix_rt::test]
-    async fn waiting_watch_counts_its_page_and_then_gives_it_back() {
-        let budget = AnswerBudget::default();
-        let http = TestRequest::get().app_data(budget.clone()).to_http_request();
-        let body = watch_body(&http, LogIndex::ZERO, changes_after);
-        while budget.waiting_bytes() == 0 {
-            tokio::task::yield_now().await;
+        let lines = self.encode(page);
+        drop(turn);
+        let sent = match &self.begun {
+            Some(begun) if begun.is_continued_by(&lines) => begun.bytes,
+            Some(_) => return Err(Interruption::Ended(None)),
+            None => 0,
+        };
+        if lines.bytes.len() <= PIECE_BYTES && sent == 0 {
+            drop(claim);
+            self.send_small(lines).await;
+            return Ok(());
         }
-        let changes: String = (1..=4).map(change).collect();
-        assert_eq!(budget.waiting_bytes(), (changes.len() + PAGE_BYTES) as u64);
-        drop(budget.claim(Share::Watches, usize::MAX).await);
-        assert_eq!(read(body).await, (changes, true));
-        assert_eq!(budget.waiting_bytes(), 0);
+        let mut claim = self.claim_now(lines.bytes.len(), claim)?;
+        claim.shrink_to(lines.bytes.len());
+        let is_sent = self.send_in_pieces(&lines, sent).await;
+        if is_sent { Ok(()) } else { Err(Interruption::Dropped { needed: estimate.max(lines.bytes.len()) }) }
     }
 
-    #[actix_rt::test]
-    async fn watch_that_cannot_complete_a_change_ends_with_an_error() {
-        let budget = AnswerBudget::default();
-        let _others = budget.try_claim(Share::Watches, usize::MAX, None).expect("all of the share");
-        let http = TestRequest::get().app_data(budget).to_http_request();
-        let has_leader = Cell::new(true);
-        let open = move |after| changes_after(after).take(if has_leader.replace(false) { 2 } else { 1 });
-        let (text, is_in_order) = read(watch_body(&http, LogIndex::new(2), open).then(after_other_tasks)).await;
-        assert!(!is_in_order && !text.ends_with('\n'));
+    fn claim_now(&self, needed: usize, earlier: Option<Claim>) -> Result<Claim, Interruption> {
+        self.budget.try_claim(Share::Watches, needed, earlier).ok_or(Interruption::Dropped { needed })
+    }
+
+    /// Returns the lines of a page. They end with its position, if that lies beyond its events.
+    fn encode(&self, page: Page) -> Lines {
+        let mut lines = (page.encode)();
+        let reached = lines.blocks.last().map_or(self.position.index, |block| block.index);
+        if page.position > reached {
+            lines.bytes.extend(self.form.lines(EventId::after(page.position), None).bytes());
+            lines.end_block(page.position);
+        }
+        lines.bytes.shrink_to_fit();
+        lines
+    }
+
+    async fn send_small(&mut self, Lines { bytes, blocks }: Lines) {
+        if let Some(last) = blocks.last() {
+            self.position = EventId::after(last.index);
+        }
+        // An empty piece would end the body.
+        if !bytes.is_empty() {
+            self.send(Ok(bytes.into())).await;
+        }
+    }
+
+    /// Sends the lines after the first `sent` bytes. Returns `false` if the watch has to give the rest up.
+    async fn send_in_pieces(&mut self, lines: &Lines, mut sent: usize) -> bool {
+        let turn_ends = Instant::now() + TURN_MAX;
+        let mut block_start = 0;
+        let mut blocks = &lines.blocks[..];
+        self.begun = None;
+        while let Some(block) = blocks.first() {
+            let gives_way = sent == block_start && sent > 0 && Instant::now() >= turn_ends && self.is_room_needed();
+            if gives_way || !self.wait_for_reader().await {
+                self.begun =
+                    (sent > block_start).then(|| BegunBlock::new(block.index, &lines.bytes[block_start..sent]));
+                return false;
+            }
+            // A piece has whole blocks, or else a part of the next one. It is a copy, so that it does not keep the page in memory.
+            let mut end = sent + PIECE_BYTES;
+            let (whole, rest) = blocks.split_at(blocks.partition_point(|block| block.end <= end));
+            if let Some(last) = whole.last() {
+                end = last.end;
+                block_start = end;
+                self.position = EventId::after(last.index);
+            }
+            if end > sent {
+                self.send(Ok(Bytes::copy_from_slice(&lines.bytes[sent..end]))).await;
+            }
+            sent = end;
+            blocks = rest;
+        }
+        true
+    }
+
+    /// Waits until the reader can take a piece. Returns `false` if it has stalled for too long.
+    async fn wait_for_reader(&self) -> bool {
+        let gives_up_at = Instant::now() + STALL_MAX;
+        while timeout(STALL_MAX_IF_NEEDED, self.sender.reserve()).await.is_err() {
+            if self.is_room_needed() || Instant::now() >= gives_up_at {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn is_room_needed(&self) -> bool {
+        !self.budget.has_room(Share::Watches, FULL_PAGE_BYTES)
+    }
+
+    /// Waits for `next`, and sends the position after each silence.
+    async fn with_heartbeats<T>(&self, next: impl Future<Output = T>) -> T {
+        let mut next = pin!(next);
+        loop {
+            if let Ok(value) = timeout(SILENCE_MAX, &mut next).await {
+                return value;
+            }
+            if self.begun.is_none() {
+                // A reader that has not taken the last piece needs no heartbeat.
+                let _ = self.sender.try_send(Ok(self.form.lines(self.position, None).into()));
+            }
+        }
+    }
+
+    async fn send(&self, piece: io::Result<Bytes>) {
+        // The task of the watch ends when the body is dropped.
+        let _ = self.sender.send(piece).await;
     }
 }
