@@ -137,7 +137,11 @@ impl Watch<'_> {
     /// `claim` is for the first page.
     async fn send_pages(&mut self, mut pages: Pages, mut claim: Option<Claim>) -> Interruption {
         // The first page comes at once. Later ones come from waiting reads, which the node answers one after the other.
-        let permit = self.with_heartbeats(self.budget.page_read()).await;
+        // A claim covers that read, and must not lie idle while thousands of other watches wait for a permit.
+        let permit = match claim {
+            Some(_) => None,
+            None => Some(self.with_heartbeats(self.budget.page_read()).await),
+        };
         let mut first = timeout(SILENCE_MAX, pages.next()).await.ok();
         drop(permit);
         loop {

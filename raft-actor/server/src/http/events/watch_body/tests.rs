@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use actix_web::http::header::ACCEPT;
 use actix_web::test::TestRequest;
+use futures_util::FutureExt;
 use tokio::time::sleep;
 
 use super::*;
@@ -115,4 +116,16 @@ async fn small_page_needs_no_room_and_only_an_event_source_gets_position_events(
         let pieces: Vec<Bytes> = body.map(|piece| piece.expect("it has no error")).collect().await;
         assert_eq!(pieces, [format!("id: 3\n{event}\n"), change(4, "a"), format!("id: 4\n{event}\n")]);
     }
+}
+
+#[actix_rt::test]
+async fn watch_with_room_does_not_wait_behind_the_reads_of_others() {
+    tokio::time::pause();
+    let budget = AnswerBudget::default();
+    let others = budget.claim(Share::Watches, usize::MAX).await;
+    let (body, _) = open(&budget, ["a", "a"]);
+    sleep(SILENCE_MAX / 2).await;
+    let _permits = Vec::from_iter(std::iter::from_fn(|| budget.page_read().now_or_never()));
+    drop(others);
+    assert_eq!(timeout(SILENCE_MAX, read(body, Duration::ZERO)).await, Ok((changes("a"), true)));
 }
