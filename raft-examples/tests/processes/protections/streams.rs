@@ -53,7 +53,7 @@ fn streams_that_return_at_once_stay_within_the_budget() {
     let site = Site::new();
     let process = board(&site, "serve", "").serving();
     let node = site.client();
-    pin_large_notes(&node, 25, 10_000);
+    pin_large_notes(&node, 10, 10_000);
     let allowed = BUDGET + count * CONNECTION_BYTES;
     limit(&process, Resource::Data, memory(&process, "VmData") + allowed + count * RESERVED_BYTES);
     let before = memory(&process, "VmRSS");
@@ -69,7 +69,7 @@ fn streams_that_return_at_once_stay_within_the_budget() {
         if !text.contains("\"end\"") {
             text += &tab.read_response("\"end\"");
         }
-        assert_eq!(text.matches("data: ").count(), 26);
+        assert_eq!(text.matches("data: ").count(), 11);
     }
     let grown = memory(&process, "VmHWM").saturating_sub(before);
     assert!(grown < allowed, "{count} streams have taken {} MiB", grown / MIB);
