@@ -117,7 +117,7 @@ impl ConnectionLimiter {
         let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
             *last = Some(Instant::now());
-            tracing::warn!(
+            crate::log::warn!(
                 "HTTP clients are refused, because this process may hardly open any more files; raise its limit \
                  (ulimit -Hn), or close idle connections"
             );

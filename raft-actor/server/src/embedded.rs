@@ -264,7 +264,7 @@ impl Waiting {
         let (until_run, mut runs) = oneshot::channel();
         let runs = async move {
             if tokio::time::timeout(RUNS_WITHIN, &mut runs).await.is_err() {
-                tracing::warn!(
+                crate::log::warn!(
                     %embedded_at,
                     "this program has not called EmbeddedNode::run or serve yet, so it serves no HTTP, not even for raftctl init. If it \
                      waits for the cluster, move that work into Server::task. If this is a second node for a second actor, remove its \

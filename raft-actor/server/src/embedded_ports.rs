@@ -36,7 +36,7 @@ impl PortOptions {
         let origin_of =
             |name: &str| self.given.iter().find(|setting| setting.name == name).map(|setting| &setting.origin);
         if let Some(origin) = origin_of("http-idle-timeout") {
-            tracing::warn!("--http-idle-timeout has no effect, {ADVICE} (given by: {origin})");
+            crate::log::warn!("--http-idle-timeout has no effect, {ADVICE} (given by: {origin})");
         }
         if port.https.as_ref().is_some_and(|https| https.is_optional) {
             return Err(format!(
@@ -67,7 +67,7 @@ impl PortOptions {
         socket2::SockRef::from(&public).listen(BACKLOG)?;
         let is_open = is_open(&public, &data.access, https.as_ref())?;
         let https = https::for_all_clients(https.as_ref());
-        tracing::info!("the application's routes and the health checks are also on {address} (--app)");
+        crate::log::info!("the application's routes and the health checks are also on {address} (--app)");
         if data.access.tokens.is_some() && https.is_none() {
             open_ports::warn_of_plain_tokens(address, "--app");
         }

@@ -22,7 +22,7 @@ pub(crate) fn set_options(socket: &SockRef<'_>) {
         TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_INTERVAL).with_retries(KEEPALIVE_PROBES);
     // With Nagle's algorithm, an event of a stream would wait for a round trip to the client.
     if let Err(error) = socket.set_tcp_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive)) {
-        tracing::debug!(%error, "cannot set the options of an HTTP connection");
+        crate::log::debug!(%error, "cannot set the options of an HTTP connection");
     }
 }
 

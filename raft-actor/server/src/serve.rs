@@ -54,7 +54,7 @@ pub(super) struct ServedNode {
 pub(super) fn prepare_process() -> Result<Signals, Failure> {
     let signals = Signals::new()?;
     if let Err(error) = descriptors::raise_limit() {
-        tracing::warn!(%error, "cannot raise the limit of open files; it stays as it is");
+        crate::log::warn!(%error, "cannot raise the limit of open files; it stays as it is");
     }
     #[cfg(unix)]
     {
@@ -62,7 +62,7 @@ pub(super) fn prepare_process() -> Result<Signals, Failure> {
         // Without a handler, a write beyond the maximum size of a file (ulimit -f) kills the process. With one, the
         // write fails, and the log continues in its next file.
         if let Err(error) = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw())) {
-            tracing::warn!(%error, "a limit of the size of files will end this process without a word");
+            crate::log::warn!(%error, "a limit of the size of files will end this process without a word");
         }
     }
     Ok(signals)
@@ -262,7 +262,7 @@ impl Serving {
 
 async fn stop_within(timeout: Duration, stop: impl Future) {
     if tokio::time::timeout(timeout, stop).await.is_err() {
-        tracing::warn!(
+        crate::log::warn!(
             "the stop has taken all of --stop-timeout, so the program ends now. No acknowledged write is lost"
         );
     }
@@ -275,7 +275,7 @@ async fn reload_until_stopped(
     certificates: Vec<Certificates>,
 ) {
     while signals.next().await == Request::Reload {
-        tracing::info!("SIGHUP: reading tokens and certificates again; other options need a restart");
+        crate::log::info!("SIGHUP: reading tokens and certificates again; other options need a restart");
         let guard = guard.clone();
         let certificates = certificates.clone();
         // Reading can take long, for example from a network drive.

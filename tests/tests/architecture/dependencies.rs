@@ -48,9 +48,15 @@ fn manual_installs_the_locked_versions() {
 /// The macros of `tracing` pass line breaks and escape sequences on, and so do most subscribers.
 #[test]
 fn libraries_log_users_text_on_one_line() {
-    let folders = ["raft-actor/src", "raft-actor/entities/src", "raft-actor/sqlite/src", "raft-transport/src"];
+    let folders = [
+        "raft-actor/src",
+        "raft-actor/entities/src",
+        "raft-actor/server/src",
+        "raft-actor/sqlite/src",
+        "raft-transport/src",
+    ];
     let macros = ["tracing::trace!", "tracing::debug!", "tracing::info!", "tracing::warn!", "tracing::error!"];
     let mut found = Vec::from_iter(folders.into_iter().flat_map(|folder| find_forbidden_words(folder, &macros)));
-    found.retain(|place| !place.contains("BACKTRACE_TARGET"));
+    found.retain(|place| !place.contains("BACKTRACE_TARGET") && !place.contains("output/log_crate.rs"));
     assert_none(found, "use the macro with this name in `crate::log`");
 }

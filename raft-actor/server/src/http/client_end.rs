@@ -19,7 +19,7 @@ struct SecondSocket(Rc<TcpStream>);
 pub(crate) fn observe(socket: &TcpStream, data: &mut Extensions) {
     match SockRef::from(socket).try_clone().and_then(|second| TcpStream::from_std(second.into())) {
         Ok(second) => _ = data.insert(SecondSocket(Rc::new(second))),
-        Err(error) => tracing::debug!(%error, "cannot observe the end of an HTTP connection"),
+        Err(error) => crate::log::debug!(%error, "cannot observe the end of an HTTP connection"),
     }
 }
 

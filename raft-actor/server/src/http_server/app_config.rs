@@ -17,7 +17,7 @@ pub(super) fn of_port(is_secure: bool, address: SocketAddr) -> AppConfig {
 #[allow(dead_code, reason = "the present actix-web has the constructor")]
 trait MissingConstructor {
     fn __priv_test_new(_is_secure: bool, _host: String, _address: SocketAddr) -> AppConfig {
-        tracing::warn!(
+        crate::log::warn!(
             "raft-actor-server does not know this version of actix-web, so app_config() has placeholders, and url_for takes HTTPS for \
              HTTP. Upgrade raft-actor-server, or use actix-web 4.18"
         );

@@ -74,7 +74,7 @@ impl StalledReaders {
         if last.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
             *last = Some(Instant::now());
             let address = socket.and_then(|socket| socket.peer_addr().ok());
-            tracing::warn!(
+            crate::log::warn!(
                 "the HTTP client at {} has read nothing of its answer for {:?}, so its connection is closed; \
                  raft_http_readers_cut_off_total counts all such clients",
                 address.map_or_else(|| "an unknown address".to_owned(), |address| address.to_string()),

@@ -250,7 +250,7 @@ fn write_event(id: EventId, json: serde_json::Result<String>, lines: &mut Vec<u8
     let (kind, json) = match json {
         Ok(json) => ("", json),
         Err(error) => {
-            tracing::error!(%id, %error, "an event of a feed cannot be sent as JSON, so its readers get an event `unencodable`");
+            crate::log::error!(%id, %error, "an event of a feed cannot be sent as JSON, so its readers get an event `unencodable`");
             ("event: unencodable\n", json!("this event cannot be sent as JSON; the node's log says why").to_string())
         }
     };
