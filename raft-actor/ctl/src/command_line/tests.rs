@@ -154,3 +154,50 @@ fn negative_number_is_a_key() {
     assert_eq!(text_of(&parse("raftctl messages drop --to -1001234"), "receiver"), Some("-1001234"));
     assert_eq!(text_of(&parse("raftctl entities --prefix -100"), "prefix"), Some("-100"));
 }
+
+fn read_sources(directory: &Path) -> Vec<String> {
+    let paths = std::fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
+    let read = |path: PathBuf| {
+        if path.is_dir() { read_sources(&path) } else { vec![std::fs::read_to_string(path).expect("a text")] }
+    };
+    paths.filter(|path| path.is_dir() || path.extension() == Some("rs".as_ref())).flat_map(read).collect()
+}
+
+/// Checks the options of a command within a sentence, which ends at the first word of prose. Returns their number.
+fn check_options(raftctl: &clap::Command, advice: &str) -> usize {
+    let mut command = raftctl;
+    let mut count = 0;
+    let mut follows_option = false;
+    for word in advice.split(' ') {
+        let option = word.strip_prefix("--").and_then(|name| name.split(['=', '{', '`']).next());
+        if let Some(name) = option {
+            assert!(command.get_arguments().any(|known| known.get_long() == Some(name)), "raftctl {advice}");
+            count += 1;
+        } else if let Some(inner) = command.find_subcommand(word) {
+            command = inner;
+        } else if !follows_option && word.starts_with(char::is_lowercase) {
+            break;
+        }
+        follows_option = option.is_some();
+    }
+    count
+}
+
+/// `raftctl` also prints the advice of nodes, which is fixed text with placeholders.
+#[test]
+fn advice_of_all_packages_names_options_that_its_command_has() {
+    let mut raftctl = RaftCtl::command();
+    raftctl.build();
+    let packages = ["ctl/src", "src", "server/src", "entities/src", "sqlite/src", "../raft-transport/src"];
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut count = 0;
+    for source in packages.iter().flat_map(|package| read_sources(&root.join(package))) {
+        let joined = String::from_iter(source.split("\\\n").map(str::trim_start));
+        let code = joined.lines().filter(|line| !line.trim_start().starts_with("//"));
+        for rest in code.flat_map(|line| line.split("raftctl ").skip(1)) {
+            let advice = rest.split(['.', ',', ';', ':', '(', ')', '"', '\\', '#', '|', '&']).next().unwrap_or(rest);
+            count += check_options(&raftctl, advice);
+        }
+    }
+    assert!(count > 40, "only {count} options were found");
+}
