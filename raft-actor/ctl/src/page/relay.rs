@@ -67,7 +67,7 @@ impl Relay {
         let node = self.nodes.connection(self.node.as_deref()).map_err(|detail| (StatusCode::FORBIDDEN, detail))?;
         let sent = node.send(&Method::GET, &self.target, |agent, request| {
             let config = agent.configure_request(request.body(())?).max_redirects(0);
-            let config = config.timeout_recv_response(Some(ANSWER_TIMEOUT));
+            let config = config.timeout_recv_response(Some(ANSWER_TIMEOUT)).timeout_per_read(Some(ANSWER_TIMEOUT));
             agent.run(config.timeout_global((!self.is_stream).then_some(ANSWER_TIMEOUT)).build())
         });
         sent.map_err(|failure| (StatusCode::BAD_GATEWAY, failure.to_string()))

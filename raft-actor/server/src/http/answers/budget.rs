@@ -9,7 +9,10 @@ use raft_actor::web::Metrics;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of pages of feeds that are being read. A full page has about 1 MiB.
-const PAGE_READS_MAX: usize = 32;
+const PAGE_READS_MAX: usize = 24;
+/// A watch's claim of at most this many bytes has a share of its own, so that it waits behind no reader of large pages.
+pub(crate) const SMALL_WATCH_BYTES_MAX: usize = 256 << 10;
+const SMALL_WATCHES_BYTES: usize = 8 << 20;
 
 /// A part of the budget. Each kind of answer has its own, so that readers who stall on one kind delay no other kind.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +21,7 @@ pub enum Share {
     Values,
     /// Lists of many values: 80 MiB.
     Listings,
-    /// Streams of changes: 32 MiB. As much again is for the [pages that are being read](AnswerBudget::page_read).
+    /// Streams of changes: 32 MiB for large pages, and 8 MiB for small ones. Further 24 MiB are for the [pages that are being read](AnswerBudget::page_read).
     Watches,
     /// All other answers, such as the page: 16 MiB.
     Others,
@@ -46,6 +49,7 @@ impl Share {
 #[derive(Clone)]
 pub struct AnswerBudget {
     shares: [Arc<Semaphore>; Share::ALL.len()],
+    small_watches: Arc<Semaphore>,
     watch_turn: Arc<Semaphore>,
     page_reads: Arc<Semaphore>,
     waiting_bytes: Arc<AtomicU64>,
@@ -57,6 +61,7 @@ impl Default for AnswerBudget {
         let shares = Share::ALL.map(|share| Arc::new(Semaphore::new(share.bytes() as usize)));
         Self {
             shares,
+            small_watches: Arc::new(Semaphore::new(SMALL_WATCHES_BYTES)),
             watch_turn: Arc::new(Semaphore::new(1)),
             page_reads: Arc::new(Semaphore::new(PAGE_READS_MAX)),
             waiting_bytes: Arc::default(),
@@ -72,6 +77,10 @@ pub struct Claim {
 }
 
 impl Claim {
+    pub(crate) fn bytes(&self) -> usize {
+        self.permit.num_permits()
+    }
+
     /// Returns all but this many bytes to the budget.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let surplus = self.permit.num_permits().saturating_sub(bytes);
@@ -104,22 +113,27 @@ impl AnswerBudget {
 
     /// Returns whether a share has this many bytes left.
     pub fn has_room(&self, share: Share, bytes: usize) -> bool {
-        self.shares[share as usize].available_permits() >= bytes
+        self.room_for(share, bytes).available_permits() >= bytes
     }
 
     /// Claims bytes if there is room now. An `earlier` claim of the same share is used if it is large enough.
     pub fn try_claim(&self, share: Share, bytes: usize, earlier: Option<Claim>) -> Option<Claim> {
         let permits = share.permits_for(bytes);
         earlier.filter(|claim| claim.permit.num_permits() >= permits as usize).or_else(|| {
-            let permit = Arc::clone(&self.shares[share as usize]).try_acquire_many_owned(permits);
+            let permit = Arc::clone(self.room_for(share, bytes)).try_acquire_many_owned(permits);
             permit.ok().map(|permit| self.count(permit))
         })
     }
 
     /// Waits until there is room. Requests get it in the order in which they have asked.
     pub async fn claim(&self, share: Share, bytes: usize) -> Claim {
-        let permit = Arc::clone(&self.shares[share as usize]).acquire_many_owned(share.permits_for(bytes));
+        let permit = Arc::clone(self.room_for(share, bytes)).acquire_many_owned(share.permits_for(bytes));
         self.count(permit.await.expect("the semaphore is never closed"))
+    }
+
+    fn room_for(&self, share: Share, bytes: usize) -> &Arc<Semaphore> {
+        let is_small_watch = matches!(share, Share::Watches) && bytes <= SMALL_WATCH_BYTES_MAX;
+        if is_small_watch { &self.small_watches } else { &self.shares[share as usize] }
     }
 
     fn count(&self, permit: OwnedSemaphorePermit) -> Claim {

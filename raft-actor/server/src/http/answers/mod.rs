@@ -21,6 +21,7 @@
 mod budget;
 mod paced_body;
 
+pub(crate) use budget::SMALL_WATCH_BYTES_MAX;
 pub use budget::{AnswerBudget, Claim, Counted, Share};
 pub use paced_body::{PIECE_BYTES, UNCOUNTED_BYTES};
 pub(super) use paced_body::{is_long, pace};

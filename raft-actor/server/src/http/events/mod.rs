@@ -18,6 +18,7 @@ use raft_actor::messages::HandlesQuery;
 use raft_actor::prelude::{FeedEvent, FeedPage, FollowError, LogIndex, RaftClient};
 use serde::Serialize;
 use serde_json::json;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::answers::AnswerBudget;
@@ -202,11 +203,14 @@ impl EventStream {
         }
         let client = ClientEnd::of(&self.http);
         let is_closed = poll_fn(move |context| client.poll_closed(context));
-        let response = response_head().streaming(watch_body(&self.http, start, follow).take_until(is_closed));
-        match self.end {
-            Some(end) => response.map_body(|head, body| RevocableBody::wrap(head, body, end)),
-            None => response,
-        }
+        let (began, has_begun) = oneshot::channel::<()>();
+        let mut began = Some(began);
+        let body = watch_body(&self.http, start, follow).inspect(move |_| drop(began.take()));
+        let response = response_head().streaming(body.take_until(is_closed));
+        let Some(end) = self.end else { return response };
+        // The first piece is the position. Without that, a browser would connect again as a new client, and miss events.
+        let end = has_begun.then(|_| end).boxed_local();
+        response.map_body(|head, body| RevocableBody::wrap(head, body, end))
     }
 }
 

@@ -130,6 +130,17 @@ async fn route_ends_its_stream() -> Result<(), crate::BoxError> {
 }
 
 #[actix_rt::test]
+async fn stream_that_ends_at_once_tells_its_position() -> Result<(), crate::BoxError> {
+    let cluster = LocalCluster::<Board>::start(1).await?;
+    let events = EventStream::extract(&TestRequest::get().to_http_request()).await.expect("it has no id");
+    let response =
+        events.after(LogIndex::new(1)).until(ready(())).follow(cluster.node(1), |after| board::Notes { after });
+    let body = actix_web::body::to_bytes(response.await.into_body()).await.expect("it ends in order");
+    assert_eq!(body, "id: 1\n\n");
+    Ok(())
+}
+
+#[actix_rt::test]
 async fn dropped_body_ends_its_read() -> Result<(), crate::BoxError> {
     let cluster = LocalCluster::<Board>::start(1).await?;
     let budget = AnswerBudget::default();

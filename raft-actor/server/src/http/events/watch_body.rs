@@ -1,8 +1,8 @@
 //! Sends the events of a watch within the budget.
 //!
 //! **A watch holds a large page only with a claim.** It can be read again from any position. So if the budget has no room for a page, the
-//! watch drops it at once, waits for room, and reads it again. It does the same if its reader stops. A watch is therefore never ended for
-//! lack of memory, and one that is stalled costs three pieces. A page that fits into one piece needs no claim, so small events never wait.
+//! watch drops it at once, waits for room, and reads it again. It does the same if its reader stops. A stalled watch therefore costs three
+//! pieces. One that waits for longer than the feed keeps its events ends as compacted. A page that fits into one piece needs no claim.
 //!
 //! **No event is put together from two encodings.** Equal values may have other bytes, as a `HashMap` does. So a watch continues within a
 //! command only if the bytes that it has sent are the same again. Otherwise it fails, and the client resumes after its last whole event.
@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout};
 
 use super::event_id::EventId;
 use super::lines::{Lines, Page, Pages, PositionForm};
-use crate::http::answers::{AnswerBudget, Claim, Share};
+use crate::http::answers::{AnswerBudget, Claim, SMALL_WATCH_BYTES_MAX, Share};
 use crate::http::middleware::is_from_event_source;
 use crate::http_server::ConnectionInUse;
 
@@ -122,7 +122,9 @@ impl Watch<'_> {
                 Interruption::Dropped { needed } => {
                     // Only a watch whose reader takes bytes asks for room. The page may have grown until there is some.
                     drop(self.sender.reserve().await);
-                    let room = self.budget.claim(Share::Watches, needed.max(FULL_PAGE_BYTES));
+                    let is_small = 2 * needed <= SMALL_WATCH_BYTES_MAX;
+                    let bytes = if is_small { 2 * needed } else { needed.max(FULL_PAGE_BYTES) };
+                    let room = self.budget.claim(Share::Watches, bytes);
                     claim = Some(self.with_heartbeats(room).await);
                 }
             }
@@ -137,11 +139,9 @@ impl Watch<'_> {
     /// `claim` is for the first page.
     async fn send_pages(&mut self, mut pages: Pages, mut claim: Option<Claim>) -> Interruption {
         // The first page comes at once. Later ones come from waiting reads, which the node answers one after the other.
-        // A claim covers that read, and must not lie idle while thousands of other watches wait for a permit.
-        let permit = match claim {
-            Some(_) => None,
-            None => Some(self.with_heartbeats(self.budget.page_read()).await),
-        };
+        // A full claim covers that read, and must not lie idle while thousands of other watches wait for a permit.
+        let is_covered = claim.as_ref().is_some_and(|claim| claim.bytes() >= FULL_PAGE_BYTES);
+        let permit = if is_covered { None } else { Some(self.with_heartbeats(self.budget.page_read()).await) };
         let mut first = timeout(SILENCE_MAX, pages.next()).await.ok();
         drop(permit);
         loop {
@@ -257,7 +257,7 @@ impl Watch<'_> {
     }
 
     fn is_room_needed(&self) -> bool {
-        !self.budget.has_room(Share::Watches, FULL_PAGE_BYTES)
+        [SMALL_WATCH_BYTES_MAX, FULL_PAGE_BYTES].into_iter().any(|bytes| !self.budget.has_room(Share::Watches, bytes))
     }
 
     /// Waits for `next`, and sends the position after each silence.

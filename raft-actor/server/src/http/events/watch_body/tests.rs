@@ -10,9 +10,9 @@ use tokio::time::sleep;
 
 use super::*;
 
-/// Returns the lines of change number `index`. The third one needs several pieces.
+/// Returns the lines of change number `index`. The third one makes its page a large one.
 fn change(index: u64, letter: &str) -> String {
-    format!("id: {index}\ndata: {}\n\n", letter.repeat(if index == 3 { 4 * PIECE_BYTES } else { 10 }))
+    format!("id: {index}\ndata: {}\n\n", letter.repeat(if index == 3 { SMALL_WATCH_BYTES_MAX } else { 10 }))
 }
 
 fn changes(letter: &str) -> String {
@@ -128,4 +128,25 @@ async fn watch_with_room_does_not_wait_behind_the_reads_of_others() {
     let _permits = Vec::from_iter(std::iter::from_fn(|| budget.page_read().now_or_never()));
     drop(others);
     assert_eq!(timeout(SILENCE_MAX, read(body, Duration::ZERO)).await, Ok((changes("a"), true)));
+}
+
+#[actix_rt::test]
+async fn page_of_many_small_events_waits_behind_no_large_page() {
+    tokio::time::pause();
+    let budget = AnswerBudget::default();
+    let _others = budget.claim(Share::Watches, usize::MAX).await;
+    let (_waiting, _) = open(&budget, ["a", "a"]);
+    let expected: String = (4..1_000).map(|index| change(index, "a")).collect();
+    let page = |_| {
+        let mut lines = Lines::default();
+        for index in 4..1_000 {
+            lines.bytes.extend(change(index, "a").bytes());
+            lines.end_block(LogIndex::new(index));
+        }
+        let page = Page { bytes: lines.bytes.len(), position: LogIndex::new(999), encode: Box::new(|| lines) };
+        stream::iter([Ok(page)]).boxed_local()
+    };
+    let http = TestRequest::get().app_data(budget.clone()).to_http_request();
+    let body = watch_body(&http, EventId::after(LogIndex::new(3)), Box::new(page));
+    assert_eq!(timeout(SILENCE_MAX, read(body, Duration::ZERO)).await, Ok((expected, true)));
 }
