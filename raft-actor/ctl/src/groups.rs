@@ -1,11 +1,11 @@
 //! The commands that show, check and maintain the groups of a node.
 
-use raft_actor::GroupId;
 use raft_actor::handle::{NotCompared, StateCheck};
 use raft_actor::internal::ErrorCode;
 use raft_actor::web::bodies::{DropTimerAnswer, PurgeAnswer, SnapshotAnswer};
 use serde_json::json;
 
+use super::command_line::CommandLine;
 use super::errors::{Failure, failure_in_lines};
 use super::node_client::NodeClient;
 use super::printer::Printer;
@@ -143,7 +143,6 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         groups.insert(0, directory);
     }
     let has_several = groups.len() > 1;
-    let needs_group = has_several || node.group().is_some();
     let foreign = groups.extract_if(.., |row| has_several && row.raft.problem.as_deref() == Some("not_member"));
     problems.extend(
         foreign.map(|row| format!("group {}: this host is no member, so ask another one with --node", row.raft.group)),
@@ -163,7 +162,8 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         let standbys = if has_several { Vec::new() } else { builds::standbys_in(node, &result) };
         let left_out = result.not_compared.keys().filter(|id| !standbys.contains(&id.get()));
         problems.extend(left_out.map(|id| format!("{prefix}node {id} was not compared")));
-        problems.extend(advice(&result, needs_group.then_some(group)).map(|advice| format!("{prefix}{advice}")));
+        let target = node.address_command(CommandLine::default()).optional("--group", has_several.then_some(group));
+        problems.extend(advice(&result, &target).map(|advice| format!("{prefix}{advice}")));
         let result = result.with("group", group.get());
         // Ignore a closed output, because the exit code has to report a difference in any case.
         let _ = out.print(|| format!("{prefix}{}", describe(&result, &standbys)), [result.json()]);
@@ -196,12 +196,10 @@ fn describe(StateCheck { index, digests, diverged, not_compared, .. }: &StateChe
     lines.join("\n")
 }
 
-/// Says what to do if members have diverged. `group`: the group that a repair has to name, if the node has several.
-fn advice(result: &StateCheck, group: Option<GroupId>) -> Option<String> {
+/// Says what to do if members have diverged. `target`: the options that lead a repair to this cluster and group.
+fn advice(result: &StateCheck, target: &CommandLine) -> Option<String> {
     let diverged = format_ids(&result.diverged)?;
     let advice = result.advice.clone().unwrap_or_else(|| format!("the state has diverged on node {diverged}"));
-    Some(match group {
-        Some(group) => format!("{advice}. A repair needs --group {group}"),
-        None => advice,
-    })
+    let target = target.to_string();
+    Some(if target.is_empty() { advice } else { format!("{advice}. Give a repair these options too: {target}") })
 }

@@ -122,7 +122,11 @@ fn export_file(backup: &Path, database: &Path) -> io::Result<()> {
         .and_then(|()| File::open(&compact)?.sync_all())?;
     refuse_existing(database)?;
     fs::rename(compact, database).map_err(failed("write", database))?;
-    File::open(directory_of(database))?.sync_all()
+    match File::open(directory_of(database))?.sync_all() {
+        // Some network shares cannot sync a directory. The file itself is synced.
+        Err(error) if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) => Ok(()),
+        outcome => outcome.map_err(failed("sync the directory of", database)),
+    }
 }
 
 fn check_importable(db: &Connection) -> Result<()> {

@@ -7,7 +7,7 @@ const OPERATORS: [&str; 10] = ["->>", "->", "||", "<=", "<>", "<<", ">=", ">>", 
 /// The tables that SQLite creates by itself, and that `.schema` of `sqlite3` prints all the same.
 const INTERNAL_TABLES: [&str; 3] = ["sqlite_sequence", "sqlite_stat1", "sqlite_stat4"];
 /// The comments with which goose, sql-migrate and dbmate begin the part that undoes a migration.
-const DOWN_MARKS: [[&str; 2]; 3] = [["+goose", "down"], ["+migrate", "down"], ["migrate", "down"]];
+const DOWN_MARKS: [&[&str]; 3] = [&["+goose", "down"], &["+migrate", "down"], &["migrate:down"]];
 
 /// Splits a script as SQLite does, into tokens, comments and single characters of white space.
 fn pieces(mut sql: &str) -> impl Iterator<Item = &str> {
@@ -111,8 +111,8 @@ pub(crate) fn refuse_down_part(name: &str, script: &str) -> io::Result<()> {
 
 fn is_down_mark(piece: &str) -> bool {
     let Some(comment) = piece.strip_prefix("--").map(str::to_ascii_lowercase) else { return false };
-    let words = Vec::from_iter(comment.split([' ', '\t', '\r', '\n', ':']).filter(|word| !word.is_empty()).take(2));
-    DOWN_MARKS.iter().any(|mark| words == mark)
+    let words = Vec::from_iter(comment.split_ascii_whitespace().take(2));
+    DOWN_MARKS.iter().any(|mark| words.starts_with(mark))
 }
 
 /// Warns if a comment may have swallowed statements. A migration that only marks a new version may have a comment, so this refuses none.

@@ -167,6 +167,7 @@ fn repair_a_member(test: &'static str, group: &[&str]) {
     let check = raftctl::run(&["--node", two.base(), "check"]);
     let told = [check.stdout, check.stderr].map(|bytes| String::from_utf8(bytes).expect("text")).concat();
     assert!(check.status.code() == Some(1) && told.contains("repair --from 2"), "{told}");
+    assert!(told.contains("these options too: --node "), "a repair must not reach another cluster: {told}");
     assert_eq!(eventually("node 1 gives up its lead", || Some(sum(&two)).filter(|sum| sum == "100")), "100");
 
     assert!(expect_failure_on(&two, &[&["repair", "--from", "1"], group].concat()).contains("--force"));

@@ -1,10 +1,10 @@
 //! Reads certificates and keys from PEM files, as editors and shells save them.
 
-use std::io;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_actor::internal::text_files::read_text_file_lossy;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -13,8 +13,10 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use super::TlsError;
 use super::error_text::{KEY_TYPES, describe_webpki_error};
 
-/// What two dashes in UTF-8 become when they are read as UTF-16.
-const MISREAD_DASHES: char = '\u{2d2d}';
+/// Maximum number of bytes that are read of a file. That is enough for all public CAs.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+/// The byte that a no-break space has in UTF-8, UTF-16 and Latin-1.
+const NO_BREAK_SPACE: u8 = 0xa0;
 
 /// The content of a PEM file.
 #[derive(Clone, PartialEq, Eq)]
@@ -29,22 +31,18 @@ impl PemFile {
     /// # Errors
     /// If the file cannot be read.
     pub fn read(path: &Path) -> Result<Self, TlsError> {
-        let unreadable = |source| TlsError::Unreadable { path: path.to_owned(), source };
-        // The comments between the sections may have any encoding.
-        let text = read_text_file_lossy(path).map_err(unreadable)?;
-        if text.contains(MISREAD_DASHES) {
-            return Err(unreadable(io::Error::other(
-                "it joins files in UTF-16 and in UTF-8; save each in UTF-8 first",
-            )));
-        }
-        Ok(Self::from_text(path, &text))
+        let mut bytes = Vec::new();
+        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+        read.map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })?;
+        Ok(Self::from_bytes(path, &bytes))
     }
 
-    /// The parser skips a section in silence unless its first line begins with the dashes. So this removes what may stand before them:
-    /// indentation, the end of a file that had no last line break, and all that is no ASCII, such as the byte order mark of a joined file.
-    pub(super) fn from_text(path: &Path, text: &str) -> Self {
-        let spaced = text.chars().map(|character| if character == '\u{a0}' { ' ' } else { character });
-        let ascii: String = spaced.filter(|character| matches!(character, '\x01'..='\x7f')).collect();
+    /// The parser skips a section in silence unless its first line begins with the dashes. So this removes what may stand before them: a
+    /// byte order mark, indentation, and the end of a file that had no last line break. PEM is ASCII, so dropping all other bytes also reads
+    /// UTF-16. A decoder would not do, because `cat` joins files of different encodings, and all sections behind the first would be lost.
+    pub(super) fn from_bytes(path: &Path, bytes: &[u8]) -> Self {
+        let spaced = bytes.iter().map(|byte| if *byte == NO_BREAK_SPACE { b' ' } else { *byte });
+        let ascii: String = spaced.filter(|byte| (1..128).contains(byte)).map(char::from).collect();
         let ascii = ascii.replace("----------BEGIN", "-----\n-----BEGIN");
         let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
         Self { path: path.into(), text: lines.flat_map(|line| [line, "\n"]).collect() }
@@ -159,14 +157,18 @@ mod tests {
         let utf16: Vec<u8> = format!("\u{feff}{two}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(certificates_in(&utf16), 2);
         assert_eq!(certificates_in(&[b"M\xfcller\n", SECTION.as_bytes(), &utf16].concat()), 3);
-        assert_eq!(certificates_in(&[&utf16, SECTION.as_bytes()].concat()), 0, "the file is refused");
+        assert_eq!(certificates_in(&[&utf16, SECTION.as_bytes()].concat()), 3);
+        assert_eq!(certificates_in(&[&utf16[..], b"\n", &utf16].concat()), 4);
     }
 
     #[test]
     fn plain_form_of_any_bytes_has_the_same_certificates() {
         for bytes in crate::fuzz::mutations(&[SECTION.as_bytes()]) {
-            let plain = PemFile::from_text(Path::new("f"), &String::from_utf8_lossy(&bytes));
-            assert_eq!(PemFile::from_text(Path::new("f"), &plain.text).certificates().ok(), plain.certificates().ok());
+            let plain = PemFile::from_bytes(Path::new("f"), &bytes);
+            assert_eq!(
+                PemFile::from_bytes(Path::new("f"), plain.text.as_bytes()).certificates().ok(),
+                plain.certificates().ok()
+            );
             assert!(plain.with_key(&plain).is_err());
         }
     }

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     fn count_keys(text: &str) -> Option<usize> {
-        Secret { file: PemFile::from_text(Path::new("f"), text) }.keys().ok().map(|keys| keys.len())
+        Secret { file: PemFile::from_bytes(Path::new("f"), text.as_bytes()) }.keys().ok().map(|keys| keys.len())
     }
 
     #[test]
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn running_holder_takes_only_a_secret_that_keeps_a_key() {
         let [old, new] = [(); 2].map(|()| Secret::generate().expect("a key"));
-        let secret = |text: &str| Secret { file: PemFile::from_text(Path::new("f"), text) };
+        let secret = |text: &str| Secret { file: PemFile::from_bytes(Path::new("f"), text.as_bytes()) };
         let both = secret(&format!("{new}{old}"));
         assert!(both.check_follows(&secret(&old)).is_ok() && secret(&new).check_follows(&both).is_ok());
         assert!(secret(&new).check_follows(&secret(&old)).is_err());

@@ -70,7 +70,7 @@ pub(super) fn issue(secret: Secret, uses: &[CertificateUse]) -> Result<LoadedTls
     }
     let issued = secret.issue_for_names(&names, &hosts, None)?;
     let texts = [secret.ca_certificates(None)?, issued.certificate, issued.key];
-    let mut loaded = LoadedTls::new(texts.map(|text| PemFile::from_text(secret.path(), &text)))?;
+    let mut loaded = LoadedTls::new(texts.map(|text| PemFile::from_bytes(secret.path(), text.as_bytes())))?;
     loaded.secret = Some(secret);
     Ok(loaded)
 }

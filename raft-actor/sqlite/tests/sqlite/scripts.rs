@@ -67,6 +67,8 @@ async fn output_of_dot_schema_is_a_schema_and_a_migration() {
 
 #[test]
 fn down_part_is_refused_unless_the_database_has_had_it() {
+    let place = tempfile::tempdir().expect("a directory");
+    Sqlite::open(place.path(), "-- Migrate down payments\nCREATE TABLE payments (cents);").expect("that is no mark");
     for mark in ["-- +goose Down", "-- +migrate Down notransaction", "--migrate:down"] {
         let up = format!("-- +goose Up\nCREATE TABLE tags (name);\n{mark}\r\n");
         let both = format!("{up}DROP TABLE tags;");
