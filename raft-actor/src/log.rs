@@ -29,6 +29,16 @@ impl<T: Debug> Debug for OneLine<T> {
     }
 }
 
+/// Erases the type of a field, so that generic code that logs does not grow with each such type.
+pub fn displayed(value: &dyn Display) -> OneLine<&dyn Display> {
+    OneLine(value)
+}
+
+/// Like [`displayed`], for a field with `?`.
+pub fn debugged(value: &dyn Debug) -> OneLine<&dyn Debug> {
+    OneLine(value)
+}
+
 struct Escaper<'a, 'b>(&'a mut fmt::Formatter<'b>);
 
 impl Write for Escaper<'_, '_> {
@@ -58,10 +68,10 @@ macro_rules! __log {
         $crate::__log!($level [$($done)*] $name = ?$name, $($rest)+)
     };
     ($level:ident [$($done:tt)*] $name:ident = %$value:expr, $($rest:tt)+) => {
-        $crate::__log!($level [$($done)* $name = %$crate::internal::log::OneLine(&$value),] $($rest)+)
+        $crate::__log!($level [$($done)* $name = %$crate::internal::log::displayed(&&$value),] $($rest)+)
     };
     ($level:ident [$($done:tt)*] $name:ident = ?$value:expr, $($rest:tt)+) => {
-        $crate::__log!($level [$($done)* $name = ?$crate::internal::log::OneLine(&$value),] $($rest)+)
+        $crate::__log!($level [$($done)* $name = ?$crate::internal::log::debugged(&&$value),] $($rest)+)
     };
     ($level:ident [$($done:tt)*] $($name:ident).+ $(= $value:expr)?, $($rest:tt)+) => {
         $crate::__log!($level [$($done)* $($name).+ $(= $value)?,] $($rest)+)

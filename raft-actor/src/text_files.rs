@@ -28,7 +28,11 @@ pub fn read_text_file_lossy(path: &Path) -> io::Result<String> {
     Ok(UTF_8.decode(&read_bytes(path)?).0.into_owned())
 }
 
-fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+/// Reads a file of text without decoding it.
+///
+/// # Errors
+/// If the file cannot be read, or has more than 16 MiB.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > FILE_BYTES_MAX {

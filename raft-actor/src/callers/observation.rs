@@ -39,7 +39,7 @@ pub struct ObservedAnswer {
 }
 
 /// What the caller of a waiting read has seen. It waits for another answer, from a state that is not older.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Eq)]
 pub struct LastSeenAnswer {
     pub(crate) index: LogIndex,
     /// A hash of the encoded answer, or 0 if the caller has seen no answer to this query. If builds hash differently, a
@@ -47,6 +47,13 @@ pub struct LastSeenAnswer {
     pub(crate) fingerprint: u64,
     /// Whether the caller follows a feed and has just got events, so that it probably gets the next ones too. It is not sent to other nodes.
     pub(crate) is_busy: bool,
+}
+
+/// Compares what was seen, and not how busy the caller is.
+impl PartialEq for LastSeenAnswer {
+    fn eq(&self, other: &Self) -> bool {
+        self.index == other.index && self.fingerprint == other.fingerprint
+    }
 }
 
 impl ObservedAnswer {

@@ -1,10 +1,9 @@
 //! Reads certificates and keys from PEM files, as editors and shells save them.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+use raft_actor::internal::text_files::read_bytes;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -13,8 +12,6 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use super::TlsError;
 use super::error_text::{KEY_TYPES, describe_webpki_error};
 
-/// Maximum number of bytes that are read of a file. That is enough for all public CAs.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 /// The byte that a no-break space has in UTF-8, UTF-16 and Latin-1.
 const NO_BREAK_SPACE: u8 = 0xa0;
 
@@ -31,9 +28,7 @@ impl PemFile {
     /// # Errors
     /// If the file cannot be read.
     pub fn read(path: &Path) -> Result<Self, TlsError> {
-        let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-        read.map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })?;
+        let bytes = read_bytes(path).map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })?;
         Ok(Self::from_bytes(path, &bytes))
     }
 
