@@ -152,9 +152,11 @@ async fn each_member_refuses_the_stop_of_a_node_that_cannot_write_a_lost_file() 
 
     // The certificate is missing at first, and then empty.
     let put_back = "Put the file back";
-    for (file, advice, next_content) in
-        [("certificate", put_back, ""), ("certificate", put_back, "key"), ("identity", "Keep it running", "key")]
-    {
+    for (file, advice, next_content) in [
+        ("certificate", put_back, Some("")),
+        ("certificate", put_back, Some("key")),
+        ("identity", "Keep it running", None),
+    ] {
         for asked in cluster.running() {
             let refusal = async || match asked.admin().can_stop(NodeId::new(2)).await {
                 Err(CanStopError::FileLost { detail, .. }) if detail.contains(file) => Some(detail),
@@ -163,7 +165,9 @@ async fn each_member_refuses_the_stop_of_a_node_that_cannot_write_a_lost_file() 
             let detail = eventually_async("the node names the file", refusal).await;
             assert!(detail.contains(advice), "{detail}");
         }
-        fs::write(&certificate, next_content).expect("a directory");
+        if let Some(content) = next_content {
+            fs::write(&certificate, content).expect("a directory");
+        }
     }
     assert_eq!(gauge(&node.admin(), "raft_lost_files"), 1);
     assert_eq!(node.read(()).await.expect("it still serves"), 5);
