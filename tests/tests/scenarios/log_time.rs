@@ -174,17 +174,21 @@ impl StateMachine for Stopwatch {
     }
 }
 
-/// Writes until one write is applied, and then only reads. No request may get an earlier time than one that ended before it began.
+/// After its first write, only reads until the time has moved on by a second, and then writes now and then. No request may get an earlier time
+/// than one that ended before it began.
 #[derive(Default)]
 struct TimeReaders {
     first: Option<Duration>,
+    /// By how much the time had moved on when that second was over.
+    moved: Option<Duration>,
     latest: Duration,
     latest_at_call: BTreeMap<u64, Duration>,
 }
 
 impl Workload<Stopwatch> for TimeReaders {
-    fn next(&mut self, _: usize, _: &mut SimRng) -> Request<(), ()> {
-        if self.first.is_some() { Request::Read(()) } else { Request::Write(()) }
+    fn next(&mut self, _: usize, chance: &mut SimRng) -> Request<(), ()> {
+        let writes = self.first.is_none() || (self.moved.is_some() && chance.happens(50_000));
+        if writes { Request::Write(()) } else { Request::Read(()) }
     }
 
     fn called(&mut self, call: &StartedRequest<'_, Stopwatch>) {
@@ -194,14 +198,20 @@ impl Workload<Stopwatch> for TimeReaders {
     fn returned(&mut self, ended: &EndedRequest<'_, Stopwatch>) -> Result<(), String> {
         let before = self.latest_at_call.remove(&ended.request).unwrap_or_default();
         let (Outcome::Applied(time) | Outcome::Answered(time)) = ended.outcome else { return Ok(()) };
-        self.first.get_or_insert(*time);
+        let passed = time.saturating_sub(*self.first.get_or_insert(*time));
+        if passed >= ms(1_000) {
+            self.moved.get_or_insert(passed);
+        }
         self.latest = self.latest.max(*time);
         if *time < before { Err(format!("the time went back from {before:?} to {time:?}")) } else { Ok(()) }
     }
 
     fn finished(&mut self) -> Result<(), String> {
-        let passed = self.latest - self.first.unwrap_or_default();
-        if passed < ms(1_000) { Err(format!("the reads have seen only {passed:?} pass")) } else { Ok(()) }
+        // An idle leader records the time after a minute anyway.
+        match self.moved {
+            Some(moved) if moved < ms(50_000) => Ok(()),
+            moved => Err(format!("the reads have not moved the time on: {moved:?}")),
+        }
     }
 }
 
