@@ -102,7 +102,8 @@ pub(super) fn add_request(status: &Status, peer: &Peer, as_learner: bool) -> Res
         return Err(Failure::KnowsNobody(format!("node {}", status.node_id)));
     }
     if let Some(other) = member_at_address(status, peer) {
-        let remove = CommandLine::raftctl("remove").operand(other).to_string();
+        // Without the placeholder, the command would go to the default node, which may be of another cluster.
+        let remove = CommandLine::raftctl("--node URL remove").operand(other).to_string();
         return Err(Failure::AddressInUse { id: peer.id, other, address: peer.address.clone(), remove });
     }
     let mut request = request_without(status, peer.id);

@@ -35,6 +35,10 @@ pub(super) struct PrintableJson;
 
 impl Formatter for PrintableJson {
     fn write_string_fragment<W: ?Sized + Write>(&mut self, out: &mut W, mut text: &str) -> io::Result<()> {
+        // Most of an export is such text, and these two searches look at many bytes at once.
+        if text.is_ascii() && !text.contains('\u{7f}') {
+            return out.write_all(text.as_bytes());
+        }
         while let Some((at, character)) = text.char_indices().find(|(_, character)| needs_escape(*character)) {
             let (plain, rest) = text.split_at(at);
             write!(out, "{plain}\\u{:04x}", u32::from(character))?;
