@@ -1,5 +1,6 @@
 //! Changes the members and the leader of a group.
 
+use std::cell::Cell;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -51,8 +52,14 @@ pub(super) fn add_member(
     learner: bool,
     is_forced: bool,
 ) -> Result<(), Failure> {
-    let add = || match change_membership(node, is_forced, |status| members::add_request(status, peer, learner)) {
-        Err(Failure::Refused { error, detail }) if error == ErrorCode::Timeout.name() => {
+    // A removal calls off only a change that was sent for a node without a vote.
+    let may_call_off = Cell::new(false);
+    let request = |status: &Status| {
+        may_call_off.set(!status.voters.contains(&peer.id));
+        members::add_request(status, peer, learner)
+    };
+    let add = || match change_membership(node, is_forced, request) {
+        Err(Failure::Refused { error, detail }) if error == ErrorCode::Timeout.name() && may_call_off.get() => {
             Err(Failure::NotAddedYet { remove: remove_command(node, peer.id), detail })
         }
         outcome => outcome,

@@ -41,14 +41,17 @@ impl Engine {
     pub(super) fn check_stable_leader(&mut self, limit: Duration) -> Result<(), Violation> {
         let leader = self.await_calm_leader(limit)?;
         let outcome = self.check_peace(limit);
-        // Such a leader has to hand over once. Its successor has a right calendar, and gets no exception.
-        let has_wrong_calendar = leader.is_some_and(|leader| self.has_wrong_calendar(leader));
-        if has_wrong_calendar && outcome.as_ref().is_err_and(is_about_the_leadership) {
-            self.group_mut().calm = None;
-            self.await_calm_leader(limit)?;
-            return self.check_peace(limit);
+        // Such a leader has to hand over once, and a selected voter may lead until the next comparison of the calendars.
+        let is_wrong = |voter: Option<NodeId>| voter.is_some_and(|voter| self.has_wrong_calendar(voter));
+        let leader_is_wrong = is_wrong(leader);
+        let may_change = leader_is_wrong || is_wrong(self.selected_leader());
+        if !may_change || !outcome.as_ref().is_err_and(is_about_the_leadership) {
+            return outcome;
         }
-        outcome
+        self.group_mut().calm = None;
+        let successor = self.await_calm_leader(limit)?;
+        // An election that has brought the same leader back was needless. The successor gets no exception.
+        if leader_is_wrong && successor == leader { outcome } else { self.check_peace(limit) }
     }
 
     fn await_calm_leader(&mut self, limit: Duration) -> Result<Option<NodeId>, Violation> {

@@ -232,10 +232,14 @@ impl WaitingCallers {
         true
     }
 
+    /// Returns `false` if these readers only wait at a barrier.
+    pub(crate) fn has_queries(&self) -> bool {
+        !self.segments.iter().any(SlotRange::is_barrier)
+    }
+
     /// Returns the encoded query of each of these readers, or `None` if they wait at a barrier. One that no longer waits has no bytes.
     pub(crate) fn encode_queries(&self) -> Option<Vec<Bytes>> {
-        let has_queries = !self.segments.iter().any(SlotRange::is_barrier);
-        has_queries.then(|| self.segments.iter().flat_map(SlotRange::encode_queries).collect())
+        self.has_queries().then(|| self.segments.iter().flat_map(SlotRange::encode_queries).collect())
     }
 
     /// Releases the capacity of callers that have all been answered, without looking at each of them.

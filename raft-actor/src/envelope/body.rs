@@ -58,6 +58,8 @@ pub enum ForwardKind {
     /// through that index. The reply is the leader's term and the read index (a
     /// [`LogIndex`](raft_actor_core::LogIndex)), both as `u64` in little-endian.
     ///
+    /// With the text `time` as its request, the sender asks for an index at which the log time is recent.
+    ///
     /// If the request is the text `version`, any member answers it: with the version of commands that its state machine
     /// understands, as `u32` in little-endian. Any member also answers the text `member`: with nothing, or, if the
     /// sender was removed, with the byte 1 and the index of the configuration without it, as `u64` in little-endian.

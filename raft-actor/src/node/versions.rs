@@ -39,6 +39,7 @@ use super::context::{Order, PartContext};
 use super::parts::RoleChange;
 use super::requests::proposals::{self, OwnEntry};
 use super::requests::reads::ReadIndexRequests;
+use super::snapshots::disk_space;
 use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::envelope::{Carried, PeerAnswer, PeerQuestion};
@@ -163,6 +164,12 @@ impl CommandVersions {
     /// next leader would take the group for a used one, and let commands pass by the old rules while a founder is down.
     pub(super) fn awaits_first_version(&self) -> bool {
         self.is_unused && self.delays_first_command() && self.insists_on_revision()
+    }
+
+    /// The first revision may use the last space of a disk, because even the commands that free space wait for it.
+    fn may_raise_revision(&self, cx: &PartContext<'_>) -> bool {
+        let uses_last_space = self.awaits_first_version() && disk_space::has_last_space(cx);
+        proposals::may_propose_own(cx) || (uses_last_space && cx.raft.transfer_target().is_none())
     }
 
     /// Returns whether the first command of a new group needs a revision, even if a founder does not answer.
@@ -364,7 +371,9 @@ impl CommandVersions {
         if self.delays_first_command() {
             self.unblock_commands_if_due(cx, log_time, has_unapplied_noop);
         }
-        if reads.is_holding() && !self.delays_first_command() && cx.raft.commit() >= self.proposed_at {
+        // No migration runs on a full disk, so reads would wait in vain.
+        let may_migrate = || self.delays_first_command() && !disk_space::is_full(cx);
+        if reads.is_holding() && !may_migrate() && cx.raft.commit() >= self.proposed_at {
             reads.release_held_reads(cx, log_time);
         }
     }
@@ -426,7 +435,7 @@ impl CommandVersions {
         let necessary = self.wanted().revision.min(self.needs.revision().max(revision::IDEMPOTENCY_KEYS));
         let revision = answers.fold(necessary, u32::min);
         let present = self.in_use.highest(self.appended);
-        if revision > present.revision && cx.is_leader() && proposals::may_propose_own(cx) {
+        if revision > present.revision && cx.is_leader() && self.may_raise_revision(cx) {
             self.propose(cx, Versions { revision, ..present });
         }
         revision <= self.in_use.revision
@@ -475,7 +484,7 @@ impl CommandVersions {
             return;
         }
         // A leader that hands over or has a full disk cannot append the version, and may take commands later.
-        if self.has_founder_without_dates() || (self.awaits_first_version() && !proposals::may_propose_own(cx)) {
+        if self.has_founder_without_dates() || (self.awaits_first_version() && !self.may_raise_revision(cx)) {
             self.first_waits_until = cx.now.after(self.first_wait_max);
             return;
         }

@@ -207,3 +207,59 @@ fn token_expires_on_a_disk_that_takes_no_commands() {
         assert!(!raft.is_valid(7).await.expect("a timestamp fits"));
     });
 }
+
+/// Backups, changes of the members and health checks use barriers, and have to work while no entry fits on the disks.
+#[test]
+fn barrier_needs_no_timestamp() {
+    in_virtual_time(async {
+        let members = start::<Logins>(3).await;
+        members[0].log_in(7).await.expect("a majority runs");
+        sleep(LIFETIME).await;
+        let before = members[0].status().last_log_index;
+        for member in &members {
+            member.admin().read_barrier().await.expect("a majority runs");
+        }
+        sleep(LIFETIME).await;
+        assert_eq!(members[0].status().last_log_index, before);
+    });
+}
+
+/// Answers with the log time. Only the build with `ASKS` says so.
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct Stopwatch<const ASKS: bool> {}
+
+impl<const ASKS: bool> StateMachine for Stopwatch<ASKS> {
+    type Command = ();
+    type Response = ();
+    type Query = ();
+    type Answer = Duration;
+
+    fn apply(&mut self, _: &mut ApplyContext<'_>, (): ()) {}
+
+    fn query(&self, (): ()) -> Duration {
+        Duration::ZERO
+    }
+
+    fn query_at(&self, ctx: &QueryContext, (): ()) -> Duration {
+        ctx.time()
+    }
+
+    fn queries_read_time() -> bool {
+        ASKS
+    }
+}
+
+#[test]
+fn follower_gets_the_time_from_a_leader_whose_build_needs_none() {
+    in_virtual_time(async {
+        let network = LocalNetwork::default();
+        let host = |id| host(&network, &SimDisk::new(id), id, 2);
+        let (old, new) = tokio::join!(host(1).start(Stopwatch::<false> {}), host(2).start(Stopwatch::<true> {}));
+        let old = old.expect("it starts");
+        let new = new.expect("it starts");
+        old.write(()).await.expect("both run");
+        old.transfer_leadership(old.status().node_id).await.expect("it is up to date");
+        sleep(LIFETIME * 2).await;
+        assert!(new.read(()).await.expect("both run") > LIFETIME);
+    });
+}

@@ -12,6 +12,7 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use super::TlsError;
 use super::error_text::{KEY_TYPES, describe_webpki_error};
 
+const BEGIN: &str = "-----BEGIN";
 /// The byte that a no-break space has in UTF-8, UTF-16 and Latin-1.
 const NO_BREAK_SPACE: u8 = 0xa0;
 
@@ -38,7 +39,9 @@ impl PemFile {
     pub(super) fn from_bytes(path: &Path, bytes: &[u8]) -> Self {
         let spaced = bytes.iter().map(|byte| if *byte == NO_BREAK_SPACE { b' ' } else { *byte });
         let ascii: String = spaced.filter(|byte| (1..128).contains(byte)).map(char::from).collect();
-        let ascii = ascii.replace("----------BEGIN", "-----\n-----BEGIN");
+        let mut parts = Vec::from_iter(ascii.split(BEGIN).map(str::to_owned));
+        parts.iter_mut().filter(|before| before.trim_end().ends_with("-----")).for_each(|before| before.push('\n'));
+        let ascii = parts.join(BEGIN);
         let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
         Self { path: path.into(), text: lines.flat_map(|line| [line, "\n"]).collect() }
     }
@@ -88,10 +91,8 @@ impl PemFile {
 
     fn private_key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         if self.text.contains("BEGIN ENCRYPTED PRIVATE KEY") || self.text.contains("Proc-Type: 4,ENCRYPTED") {
-            let path = self.path.display();
-            return Err(self.unusable_key(format!(
-                "it is encrypted with a passphrase; save it without one: openssl pkey -in {path} -out NEW.key"
-            )));
+            let advice = "it is encrypted with a passphrase; save it without one: openssl pkey -in FILE -out NEW.key";
+            return Err(self.unusable_key(advice.to_owned()));
         }
         PrivateKeyDer::from_pem_slice(self.text.as_bytes()).map_err(|_| self.malformed("private key"))
     }
@@ -140,6 +141,7 @@ mod tests {
         for text in [
             format!("\u{feff}{SECTION}\u{feff}{SECTION}"),
             format!("{}{SECTION}", SECTION.trim_end()),
+            format!("{} \u{a0}{SECTION}", SECTION.trim_end()),
             two.replace('\n', "\r\n"),
             two.replace('\n', "\r"),
             format!("{SECTION}\u{a0}{}", SECTION.replace(' ', "\u{a0}")),

@@ -228,3 +228,16 @@ async fn snapshot_is_received_only_if_it_can_be_loaded() {
     tokio::join!(cluster.node(1).change_membership(voters), make_room).0.expect("the member catches up");
     assert_eq!(cluster.select("SELECT count(*) FROM files").await, "20");
 }
+
+/// A database that was just imported is such a group too.
+#[tokio::test]
+async fn group_without_a_first_command_serves_reads_and_deletions_on_a_low_disk() {
+    if runs_elsewhere() {
+        return;
+    }
+    let cluster = node_on_disk_of(2 * SEGMENT_MIB + 8).await;
+    assert_eq!(cluster.select("SELECT count(*) FROM files").await, "0");
+    assert_eq!(cluster.any().status().disk_room, DiskSpace::Low);
+    cluster.must("DELETE FROM files").await;
+    assert!(!put(&cluster, 1).await);
+}

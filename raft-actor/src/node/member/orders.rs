@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_actor_core::{Input, ReadId, Role, Term};
+use raft_actor_core::{Input, Role, Term};
 
 use super::Member;
 use crate::callers::Failure;
@@ -153,9 +153,7 @@ impl Member {
                 }
             }
             LeaderRequest::Read { waiting, by_lease } => {
-                let id = ReadId(cx.next_id());
-                self.pending.ask(id, waiting);
-                self.reads.request_read_index(cx, &self.log_time, id, by_lease);
+                self.reads.serve(cx, &self.log_time, &mut self.pending, waiting, by_lease)
             }
             LeaderRequest::Change(change) => self.parts.changes().begin(cx, change),
             LeaderRequest::Transfer(transfer) => self.parts.leadership().begin(cx, transfer),

@@ -28,6 +28,7 @@ use raft_actor_core::{Configuration, Input, NodeId, Term, Time};
 use super::duplicates::RecentForwards;
 use super::leader_request::LeaderRequest;
 use super::pending::decode_read_index;
+use super::read_time::NEEDS_TIME;
 use super::reply_timeouts::{ReplyTimeouts, transfer_time};
 use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Carried, Forward, ForwardError, ForwardReply, PeerMessage};
@@ -96,6 +97,7 @@ pub(crate) struct Forwarding {
     pub(in crate::node) recent: RecentForwards,
     /// Has the free space of the disk, for the error that it is full.
     log_counters: Arc<LogCounters>,
+    queries_read_time: bool,
 }
 
 impl Forwarding {
@@ -199,6 +201,7 @@ impl Part for Forwarding {
             late_answers_for: election_timeout,
             recent: RecentForwards::default(),
             log_counters: Arc::clone(&setup.log_counters),
+            queries_read_time: setup.start.queries_read_time,
         }
     }
 
@@ -302,6 +305,9 @@ impl Forwarding {
             && let LeaderRequest::Read { waiting, by_lease } = request
         {
             return self.forward_queries(cx, leader, (waiting, by_lease), queries);
+        }
+        if self.queries_read_time && matches!(&request, LeaderRequest::Read { waiting, .. } if waiting.has_queries()) {
+            return self.send_to_leader(cx, leader, request, vec![Bytes::from_static(NEEDS_TIME)], false);
         }
         let mut encoded = request.encode();
         if let LeaderRequest::Write(batch) = &mut request {

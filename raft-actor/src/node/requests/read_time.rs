@@ -4,6 +4,9 @@
 //! therefore asks for a read index only once its own state has a time of at most [`LAG_MAX`] before the read's arrival. The read index is
 //! not below what the leader has applied, so the state that answers has that time too, on any member. The query sees a committed time and no
 //! member's own count, so no later read or command sees an earlier one.
+//!
+//! The member that runs the query says whether it needs the time. A barrier never does, so that backups, changes of the members and
+//! health checks continue while the leader can write no entry.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,15 +24,21 @@ const LAG_MAX: Duration = Duration::from_millis(100);
 /// The same while the state passes to another build. The switch waits until the standbys report that they have reached the end of the log.
 const LAG_MAX_IN_PAUSE: Duration = Duration::from_secs(1);
 
-/// The reads that wait at a leader for a later time, oldest first.
-#[derive(Default)]
-pub(super) struct ReadsAwaitingTime(VecDeque<HeldRead>);
+/// The content of a follower's request for the read index, if its reads need the time. A leader of 0.1.6 ignores it.
+pub(super) const NEEDS_TIME: &[u8] = b"time";
 
-pub(super) struct HeldRead {
+/// A batch of reads that needs a read index.
+#[derive(Clone, Copy)]
+pub(super) struct IndexRequest {
     pub(super) id: ReadId,
+    /// Whether the leader may rely on its lease.
     pub(super) by_lease: bool,
-    pub(super) arrived_at: Time,
+    pub(super) needs_time: bool,
 }
+
+/// The reads that wait at a leader for a later time, each with the moment of its arrival, oldest first.
+#[derive(Default)]
+pub(super) struct ReadsAwaitingTime(VecDeque<(IndexRequest, Time)>);
 
 /// Returns whether a read that has arrived at this moment has to wait. If this leader can write no entry, the read times out.
 pub(super) fn must_wait(cx: &PartContext<'_>, log_time: &LogTime, arrived_at: Time) -> bool {
@@ -42,8 +51,8 @@ impl ReadsAwaitingTime {
         self.0.is_empty()
     }
 
-    pub(super) fn push(&mut self, read: HeldRead) {
-        self.0.push_back(read);
+    pub(super) fn push(&mut self, read: IndexRequest, now: Time) {
+        self.0.push_back((read, now));
     }
 
     /// Returns the next read that need not wait any longer. Its callers may have given up.
@@ -52,14 +61,14 @@ impl ReadsAwaitingTime {
         cx: &PartContext<'_>,
         log_time: &LogTime,
         pending: &PendingRequests,
-    ) -> Option<HeldRead> {
-        let oldest = self.0.front()?;
-        let is_due = !pending.is_asked(oldest.id) || !must_wait(cx, log_time, oldest.arrived_at);
-        if is_due { self.0.pop_front() } else { None }
+    ) -> Option<IndexRequest> {
+        let (oldest, arrived_at) = *self.0.front()?;
+        let is_due = !pending.is_asked(oldest.id) || !must_wait(cx, log_time, arrived_at);
+        if is_due { self.0.pop_front().map(|(read, _)| read) } else { None }
     }
 
-    pub(super) fn take_all(&mut self) -> VecDeque<HeldRead> {
-        std::mem::take(&mut self.0)
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = IndexRequest> + use<> {
+        std::mem::take(&mut self.0).into_iter().map(|(read, _)| read)
     }
 
     /// Proposes an entry with the time, unless other entries are on their way, which bring one. An entry would also make a rehearsal begin

@@ -6,8 +6,8 @@ use raft_actor_core::{Input, NodeId, Raft, ReadId, ReadKind};
 use super::incoming;
 use super::leader_request::LeaderRequest;
 use super::pending::PendingRequests;
-use super::read_time::{self, HeldRead, ReadsAwaitingTime};
-use crate::callers::Failure;
+use super::read_time::{self, IndexRequest, NEEDS_TIME, ReadsAwaitingTime};
+use crate::callers::{Failure, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
 use crate::handle::ClientQueue;
 use crate::node::MemberSetup;
@@ -18,10 +18,10 @@ use crate::node::time::log_time::LogTime;
 /// Asks the core for read indexes, with the lease where that is allowed.
 pub(in crate::node) struct ReadIndexRequests {
     pub(in crate::node) lease: LeasePublisher,
-    /// The reads that wait for a new leader's migrations, each with whether it may use the lease. `None` if reads need not wait.
-    held: Option<Vec<(ReadId, bool)>>,
-    /// `None` unless the state machine's queries read the time.
-    awaiting_time: Option<Box<ReadsAwaitingTime>>,
+    /// The reads that wait for a new leader's migrations. `None` if reads need not wait.
+    held: Option<Vec<IndexRequest>>,
+    queries_read_time: bool,
+    awaiting_time: ReadsAwaitingTime,
 }
 
 impl ReadIndexRequests {
@@ -29,14 +29,15 @@ impl ReadIndexRequests {
         Self {
             lease: LeasePublisher::new(&setup.links.streams.clock),
             held: None,
-            awaiting_time: setup.start.queries_read_time.then(Box::default),
+            queries_read_time: setup.start.queries_read_time,
+            awaiting_time: ReadsAwaitingTime::default(),
         }
     }
 
     /// Returns whether callers' threads have to learn of the lease. A read that needs the time passes through the node.
     #[inline]
     pub(in crate::node) fn publishes_lease(&self, raft: &Raft) -> bool {
-        self.lease.is_in_use(raft) && self.awaiting_time.is_none()
+        self.lease.is_in_use(raft) && !self.queries_read_time
     }
 
     /// Lets further reads wait until they are [released](Self::release_held_reads).
@@ -48,29 +49,36 @@ impl ReadIndexRequests {
         self.held.is_some()
     }
 
-    /// Asks the core for the read index. The requests arrived before this turn read the clock. So if the lease is valid at
-    /// that time, these requests may rely on it.
-    pub(in crate::node) fn request_read_index(
+    /// Asks for the read index of callers whose queries this leader answers.
+    pub(in crate::node) fn serve(
         &mut self,
         cx: &mut PartContext<'_>,
         log_time: &LogTime,
-        id: ReadId,
+        pending: &mut PendingRequests,
+        waiting: WaitingCallers,
         by_lease: bool,
     ) {
+        let id = ReadId(cx.next_id());
+        let needs_time = self.queries_read_time && waiting.has_queries();
+        pending.ask(id, waiting);
+        self.request_read_index(cx, log_time, IndexRequest { id, by_lease, needs_time });
+    }
+
+    fn request_read_index(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime, read: IndexRequest) {
         if let Some(held) = &mut self.held {
-            held.push((id, by_lease));
-        } else if let Some(awaiting) = &mut self.awaiting_time
-            && read_time::must_wait(cx, log_time, cx.now)
-        {
-            awaiting.push(HeldRead { id, by_lease, arrived_at: cx.now });
+            held.push(read);
+        } else if read.needs_time && read_time::must_wait(cx, log_time, cx.now) {
+            self.awaiting_time.push(read, cx.now);
         } else {
-            self.ask_core(cx, id, by_lease);
+            self.ask_core(cx, read);
         }
     }
 
-    fn ask_core(&mut self, cx: &mut PartContext<'_>, id: ReadId, by_lease: bool) {
-        let kind = if by_lease && self.may_use_lease(cx) { ReadKind::ByLease } else { ReadKind::AskNearest };
-        cx.input(Input::Read { id, kind });
+    /// Asks the core for the read index. The requests arrived before this turn read the clock. So if the lease is valid at
+    /// that time, these requests may rely on it.
+    fn ask_core(&mut self, cx: &mut PartContext<'_>, read: IndexRequest) {
+        let kind = if read.by_lease && self.may_use_lease(cx) { ReadKind::ByLease } else { ReadKind::AskNearest };
+        cx.input(Input::Read { id: read.id, kind });
     }
 
     fn may_use_lease(&mut self, cx: &PartContext<'_>) -> bool {
@@ -79,23 +87,22 @@ impl ReadIndexRequests {
 
     /// Asks the core for the read index of the reads that have [waited](crate::node::versions) for a new leader's migrations.
     pub(in crate::node) fn release_held_reads(&mut self, cx: &mut PartContext<'_>, log_time: &LogTime) {
-        for (id, by_lease) in self.held.take().into_iter().flatten() {
-            self.request_read_index(cx, log_time, id, by_lease);
+        for read in self.held.take().into_iter().flatten() {
+            self.request_read_index(cx, log_time, read);
         }
     }
 
     /// Passes all reads that wait here to the core, which refuses them because this member has lost its leadership.
     pub(in crate::node) fn on_role_change(&mut self, cx: &mut PartContext<'_>) {
-        let awaiting_time = self.awaiting_time.as_mut().map(|awaiting| awaiting.take_all()).unwrap_or_default();
         let held = self.held.take().into_iter().flatten();
-        for (id, by_lease) in held.chain(awaiting_time.into_iter().map(|read| (read.id, read.by_lease))) {
-            self.ask_core(cx, id, by_lease);
+        for read in held.chain(self.awaiting_time.take_all()) {
+            self.ask_core(cx, read);
         }
     }
 
     #[inline]
     pub(in crate::node) fn awaits_time(&self) -> bool {
-        self.awaiting_time.as_ref().is_some_and(|awaiting| !awaiting.is_empty())
+        !self.awaiting_time.is_empty()
     }
 
     /// Continues the reads for which the [time](read_time) is late enough, and moves it on for the others.
@@ -106,12 +113,10 @@ impl ReadIndexRequests {
         pending: &PendingRequests,
         is_rehearsing: bool,
     ) {
-        let Some(mut awaiting) = self.awaiting_time.take() else { return };
-        while let Some(read) = awaiting.pop_due(cx, log_time, pending) {
-            self.ask_core(cx, read.id, read.by_lease);
+        while let Some(read) = self.awaiting_time.pop_due(cx, log_time, pending) {
+            self.ask_core(cx, read);
         }
-        awaiting.record_time_if_needed(cx, is_rehearsing);
-        self.awaiting_time = Some(awaiting);
+        self.awaiting_time.record_time_if_needed(cx, is_rehearsing);
     }
 
     /// Tells a follower the read index for its reads.
@@ -129,13 +134,13 @@ impl ReadIndexRequests {
         let id = ReadId(cx.next_id());
         pending.add_read_index_request(id, waiting);
         let by_lease = forward.kind == ForwardKind::LeaseReadIndex && self.may_use_lease(cx);
-        let must_wait =
-            self.is_holding() || (self.awaiting_time.is_some() && read_time::must_wait(cx, log_time, cx.now));
+        let needs_time = forward.requests.first().is_some_and(|request| request == NEEDS_TIME);
+        let must_wait = self.is_holding() || (needs_time && read_time::must_wait(cx, log_time, cx.now));
         match forward.term {
             Some(term) if !by_lease && !must_wait => {
                 cx.input(Input::Read { id, kind: ReadKind::ForFollower { from: origin, term } })
             }
-            Some(_) | None => self.request_read_index(cx, log_time, id, by_lease),
+            Some(_) | None => self.request_read_index(cx, log_time, IndexRequest { id, by_lease, needs_time }),
         }
     }
 }

@@ -160,7 +160,7 @@ pub trait StateMachine: Snapshot + Send + 'static {
     /// leader first commits a timestamp, which all reads of the next 0.1 s share. While a release pauses the writes, that time is 1 s.
     ///
     /// All such reads of the group then depend on the leader's state machine, also those at followers and those of other queries. They wait
-    /// while it is busy, and time out if the disks are too full for a timestamp. During an upgrade, the leader's build decides.
+    /// while it is busy, and time out if the disks are too full for a timestamp. A leader that runs 0.1.6 writes none.
     fn queries_read_time() -> bool {
         false
     }

@@ -131,6 +131,11 @@ impl AnswerBudget {
         self.count(permit.await.expect("the semaphore is never closed"))
     }
 
+    /// Returns whether a watch's claim is of the share for small pages.
+    pub(crate) fn is_small(&self, claim: &Claim) -> bool {
+        Arc::ptr_eq(claim.permit.semaphore(), &self.small_watches)
+    }
+
     fn room_for(&self, share: Share, bytes: usize) -> &Arc<Semaphore> {
         let is_small_watch = matches!(share, Share::Watches) && bytes <= SMALL_WATCH_BYTES_MAX;
         if is_small_watch { &self.small_watches } else { &self.shares[share as usize] }

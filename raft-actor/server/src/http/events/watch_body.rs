@@ -185,7 +185,7 @@ impl Watch<'_> {
         }
         let mut claim = self.claim_now(lines.bytes.len(), claim)?;
         claim.shrink_to(lines.bytes.len());
-        let is_sent = self.send_in_pieces(&lines, sent).await;
+        let is_sent = self.send_in_pieces(&lines, sent, &claim).await;
         if is_sent { Ok(()) } else { Err(Interruption::Dropped { needed: estimate.max(lines.bytes.len()) }) }
     }
 
@@ -216,14 +216,15 @@ impl Watch<'_> {
     }
 
     /// Sends the lines after the first `sent` bytes. Returns `false` if the watch has to give the rest up.
-    async fn send_in_pieces(&mut self, lines: &Lines, mut sent: usize) -> bool {
+    async fn send_in_pieces(&mut self, lines: &Lines, mut sent: usize, claim: &Claim) -> bool {
         let turn_ends = Instant::now() + TURN_MAX;
         let mut block_start = 0;
         let mut blocks = &lines.blocks[..];
         self.begun = None;
         while let Some(block) = blocks.first() {
-            let gives_way = sent == block_start && sent > 0 && Instant::now() >= turn_ends && self.is_room_needed();
-            if gives_way || !self.wait_for_reader().await {
+            let gives_way =
+                sent == block_start && sent > 0 && Instant::now() >= turn_ends && self.is_room_needed(claim);
+            if gives_way || !self.wait_for_reader(claim).await {
                 self.begun =
                     (sent > block_start).then(|| BegunBlock::new(block.index, &lines.bytes[block_start..sent]));
                 return false;
@@ -246,18 +247,20 @@ impl Watch<'_> {
     }
 
     /// Waits until the reader can take a piece. Returns `false` if it has stalled for too long.
-    async fn wait_for_reader(&self) -> bool {
+    async fn wait_for_reader(&self, claim: &Claim) -> bool {
         let gives_up_at = Instant::now() + STALL_MAX;
         while timeout(STALL_MAX_IF_NEEDED, self.sender.reserve()).await.is_err() {
-            if self.is_room_needed() || Instant::now() >= gives_up_at {
+            if self.is_room_needed(claim) || Instant::now() >= gives_up_at {
                 return false;
             }
         }
         true
     }
 
-    fn is_room_needed(&self) -> bool {
-        [SMALL_WATCH_BYTES_MAX, FULL_PAGE_BYTES].into_iter().any(|bytes| !self.budget.has_room(Share::Watches, bytes))
+    /// Returns whether the share of this claim lacks the room for another page.
+    fn is_room_needed(&self, claim: &Claim) -> bool {
+        let page_bytes = if self.budget.is_small(claim) { SMALL_WATCH_BYTES_MAX } else { FULL_PAGE_BYTES };
+        !self.budget.has_room(Share::Watches, page_bytes)
     }
 
     /// Waits for `next`, and sends the position after each silence.
