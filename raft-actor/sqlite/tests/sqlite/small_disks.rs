@@ -235,7 +235,7 @@ async fn group_without_a_first_command_serves_reads_and_deletions_on_a_low_disk(
     if runs_elsewhere() {
         return;
     }
-    let cluster = node_on_disk_of(2 * SEGMENT_MIB + 8).await;
+    let cluster = node_on_disk_of(SEGMENT_MIB + 14).await;
     assert_eq!(cluster.select("SELECT count(*) FROM files").await, "0");
     assert_eq!(cluster.any().status().disk_room, DiskSpace::Low);
     cluster.must("DELETE FROM files").await;
