@@ -163,7 +163,7 @@ fn read_sources(directory: &Path) -> Vec<String> {
     paths.filter(|path| path.is_dir() || path.extension() == Some("rs".as_ref())).flat_map(read).collect()
 }
 
-/// Checks the options of a command within a sentence, which ends at the first word of prose. Returns their number.
+/// Checks the options of a command within a sentence, up to the first word of prose or a placeholder for a subcommand. Returns their number.
 fn check_options(raftctl: &clap::Command, advice: &str) -> usize {
     let mut command = raftctl;
     let mut count = 0;
@@ -175,7 +175,7 @@ fn check_options(raftctl: &clap::Command, advice: &str) -> usize {
             count += 1;
         } else if let Some(inner) = command.find_subcommand(word) {
             command = inner;
-        } else if !follows_option && word.starts_with(char::is_lowercase) {
+        } else if !follows_option && (word.starts_with(char::is_lowercase) || command.has_subcommands()) {
             break;
         }
         follows_option = option.is_some();
