@@ -29,32 +29,48 @@ struct StoredFeed {
 /// `migration` must not panic.
 pub(crate) fn keeping_gaps_visible<T>(migration: impl Fn() -> T) -> T {
     let migrated = migration();
-    let dropped = STORED.take().into_iter().filter(|feed| feed.identity.strong_count() == 0);
-    let dropped_through = dropped.map(|feed| feed.last).max().unwrap_or(LogIndex::ZERO);
-    if dropped_through == LogIndex::ZERO {
+    if !begin_second_run() {
         return migrated;
     }
     drop(migrated);
-    MISSING_THROUGH.set(dropped_through);
     let migrated = migration();
+    end_second_run();
+    migrated
+}
+
+/// Returns whether the migration has dropped a feed with events. This and the next functions are not generic, so that a user's crate
+/// does not compile them.
+fn begin_second_run() -> bool {
+    let dropped = STORED.take().into_iter().filter(|feed| feed.identity.strong_count() == 0);
+    let dropped_through = dropped.map(|feed| feed.last).max().unwrap_or(LogIndex::ZERO);
+    MISSING_THROUGH.set(dropped_through);
+    dropped_through > LogIndex::ZERO
+}
+
+fn end_second_run() {
     MISSING_THROUGH.set(LogIndex::ZERO);
     STORED.take();
-    migrated
+}
+
+/// Lives while the state is decoded, so that the reading also ends at a panic.
+struct Reading;
+
+impl Reading {
+    fn begin() -> Self {
+        READING.set(Some(Vec::new()));
+        Self
+    }
+}
+
+impl Drop for Reading {
+    fn drop(&mut self) {
+        STORED.set(READING.take().unwrap_or_default());
+    }
 }
 
 /// Runs `decode`, which reads the state that a migration gets, and notes the feeds in it.
 pub(super) fn noting_feeds<T>(decode: impl FnOnce() -> T) -> T {
-    /// Also ends the reading if `decode` panics.
-    struct Reading;
-
-    impl Drop for Reading {
-        fn drop(&mut self) {
-            STORED.set(READING.take().unwrap_or_default());
-        }
-    }
-
-    READING.set(Some(Vec::new()));
-    let _reading = Reading;
+    let _reading = Reading::begin();
     decode()
 }
 
