@@ -36,6 +36,10 @@ impl<S> Schema<S> {
         Self { number, migrations }
     }
 
+    pub(crate) const fn has_migrations(&self) -> bool {
+        !self.migrations.is_empty()
+    }
+
     /// Returns the number of the schema. It is 0 for a state that declares none.
     pub const fn number(&self) -> u32 {
         self.number

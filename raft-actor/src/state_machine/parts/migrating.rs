@@ -50,6 +50,10 @@ pub(crate) fn load_any_schema<S: StateMachine>(saved: &mut dyn Read) -> Result<(
 /// voter has no other member to compare its result with, and two members may agree by chance.
 pub(crate) fn migrate<S: StateMachine>(stored: u32, state: &mut dyn Read) -> Result<(S, u64), MigrationFailure> {
     let function = (const { S::HOOKS.schema }).migration_from(stored).map_err(MigrationFailure::of_state)?;
+    // The compiler then leaves out the rest for a state without migrations, which a user would compile at every edit.
+    if const { !S::HOOKS.schema.has_migrations() } {
+        unreachable!("a migration was found");
+    }
     let failed = |why: String| {
         MigrationFailure::of_state(format!("the migration from schema {stored} fails, because {why}; see {PAGE}"))
     };
