@@ -36,13 +36,14 @@ const JUMP_US_UNBOUNDED: std::ops::Range<u64> = 1_000..10_001_000;
 /// How far two calendars may differ and still agree, as the manual says.
 const CALENDAR_OFFSET_MAX: Duration = Duration::from_secs(5);
 
-/// Returns whether no majority of the voters' calendars agrees with this one, but a majority agrees with another.
-fn is_outvoted(calendar: Duration, voters: &[Duration]) -> bool {
+/// Returns whether no majority of the voters' calendars agrees with this one, but a majority agrees with another. Of this many `voters`,
+/// only the `reachable` ones can agree.
+fn is_outvoted(calendar: Duration, reachable: &[Duration], voters: usize) -> bool {
     let has_majority = |own: Duration| {
-        let agreeing = voters.iter().filter(|other| other.abs_diff(own) <= CALENDAR_OFFSET_MAX);
-        2 * agreeing.count() > voters.len()
+        let agreeing = reachable.iter().filter(|other| other.abs_diff(own) <= CALENDAR_OFFSET_MAX);
+        2 * agreeing.count() > voters
     };
-    !has_majority(calendar) && voters.iter().copied().any(has_majority)
+    !has_majority(calendar) && reachable.iter().copied().any(has_majority)
 }
 
 impl ClockErrorBound {
@@ -92,9 +93,15 @@ impl Engine {
     /// Returns whether this voter must not lead because of its calendar. The jump or drift of a clock stays in its calendar after the
     /// fault has ended, and a leader compares calendars only at intervals. So it may rightly hand over when all else is mended.
     pub(super) fn has_wrong_calendar(&self, voter: NodeId) -> bool {
+        self.is_outvoted_without(voter, None)
+    }
+
+    /// Like [`has_wrong_calendar`](Self::has_wrong_calendar), while another voter may be cut off.
+    pub(super) fn is_outvoted_without(&self, voter: NodeId, cut_off: Option<NodeId>) -> bool {
         let calendar = |id: NodeId| self.node(id).clock.calendar_since_1970();
-        let voters = Vec::from_iter(self.voters().into_iter().map(calendar));
-        self.setup.machine.needs_dates() && is_outvoted(calendar(voter), &voters)
+        let voters = self.voters();
+        let reachable = Vec::from_iter(voters.iter().copied().filter(|id| Some(*id) != cut_off).map(calendar));
+        self.setup.machine.needs_dates() && is_outvoted(calendar(voter), &reachable, voters.len())
     }
 
     /// Makes a clock jump, unless clock errors are limited and it has jumped recently.
@@ -148,7 +155,14 @@ mod tests {
             (&[100], false),
         ] {
             let voters = Vec::from_iter(seconds.iter().copied().map(Duration::from_secs));
-            assert_eq!(is_outvoted(voters[0], &voters), expected, "{seconds:?}");
+            assert_eq!(is_outvoted(voters[0], &voters, voters.len()), expected, "{seconds:?}");
         }
+    }
+
+    #[test]
+    fn leader_may_hand_over_if_its_majority_needs_a_voter_that_is_cut_off() {
+        let calendars = [100, 104, 104, 108, 96].map(Duration::from_secs);
+        assert!(!is_outvoted(calendars[0], &calendars, 6));
+        assert!(is_outvoted(calendars[0], &calendars[..4], 6));
     }
 }

@@ -110,6 +110,10 @@ impl Engine {
             return Ok(());
         }
         let lonely = others[0];
+        // So must the voters whose calendars agree with the leader's, or it has to hand over.
+        if self.is_outvoted_without(before.1, Some(lonely)) {
+            return Ok(());
+        }
         let links = self.ids().into_iter().filter(|id| *id != lonely).flat_map(|id| [(id, lonely), (lonely, id)]);
         let links: Vec<_> = links.collect();
         links.iter().for_each(|link| self.network.cut(*link));
