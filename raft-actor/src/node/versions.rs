@@ -177,8 +177,10 @@ impl CommandVersions {
         self.has_preambles || self.lacks_dates() || self.needs_first_history()
     }
 
+    /// A restart ends the founding, because the group may be one of an earlier release. Its first command still gets the rules that it needs.
     fn needs_first_history(&self) -> bool {
-        self.needs_history_at_once && self.founding != Founding::Over
+        let has_not_begun = self.is_unused && self.in_use == Versions::default();
+        self.needs_history_at_once && (self.founding != Founding::Over || has_not_begun)
     }
 
     /// Returns whether this node understands a later version of commands than the group uses or this leader has
@@ -330,9 +332,6 @@ impl CommandVersions {
         let first_wait_max = setup.raft.settings().election_timeout_min() / 2;
         // The host may have written the first entry. A restored or recovered log continues far above it.
         let has_history = setup.raft.log().last().index > LogIndex::new(1);
-        // A founding that a restart has interrupted has left at most one entry of each term, and no command.
-        let last = setup.raft.log().last();
-        let may_be_unused = time_ms == 0 && in_use == Versions::default() && last.index.get() <= last.term.get();
         let is_plain = !setup.follows_versions && setup.version_holders.is_none();
         let is_upgrade = has_history && own.commands > in_use.commands;
         let holders = setup.version_holders.clone().or(setup.own_version_holders.clone());
@@ -346,7 +345,7 @@ impl CommandVersions {
             needs_history_at_once: is_plain
                 && (setup.start.needs.contains(Needs::FIRST_HISTORY)
                     || setup.start.needs.contains(Needs::rules_of(revision::HISTORIES))),
-            founding: if has_history && !may_be_unused { Founding::Over } else { Founding::Possible },
+            founding: if has_history { Founding::Over } else { Founding::Possible },
             followed: setup.follows_versions.then(Versions::default),
             hold: if is_upgrade { holders.map(VersionHold::new) } else { None },
             ..Self::new((setup.links.streams.node, setup.links.streams.group), own, in_use)
