@@ -6,7 +6,7 @@ use raft_actor_entities::{EntityHost, EntityTypes};
 use serde::{Deserialize, Serialize};
 
 use crate::builds::{Site, take_snapshots};
-use crate::office::{Outcome, PATIENCE};
+use crate::office::{Outcome, PATIENCE, in_time};
 
 const NAMED: &str = "the field `hash` of `Secret` is read but never written";
 
@@ -25,6 +25,7 @@ macro_rules! build {
             #[derive(Default)]
             pub(super) struct User {
                 secret: Secret,
+                kept: u64,
             }
 
             #[handlers]
@@ -35,10 +36,16 @@ macro_rules! build {
 
                 pub(super) fn keep(&mut self, secret: Secret) {
                     self.secret = secret;
+                    // Otherwise the entity would look blank, and only the build with the undeclared field would store it.
+                    self.kept += 1;
                 }
 
                 pub(super) fn share(&mut self, ctx: &mut ApplyContext<'_>) {
                     ctx.send::<User>("bob", user::Keep { secret: self.secret.clone() });
+                }
+
+                pub(super) fn kept(&self) -> u64 {
+                    self.kept
                 }
 
                 pub(super) fn hash(&self) -> Option<String> {
@@ -91,6 +98,8 @@ async fn handler_of_a_command_in_the_log_is_never_refused() -> Outcome {
     let host = start::<declaring::Users>(&site, 1).await?;
     let ada = host.entities().with_timeout(PATIENCE).entity::<declaring::User>("ada");
     declaring::UserMethods::share(&ada).await?;
+    let bob = host.entities().with_timeout(PATIENCE).entity::<declaring::User>("bob");
+    in_time(bob.ask_until(declaring::user::Kept, |kept| *kept == 1)).await?;
     host.shutdown().await;
     site.remove_files(1, "stop")?;
 
