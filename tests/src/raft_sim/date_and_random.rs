@@ -14,14 +14,15 @@ use raft_simulator::{Failure, FaultKind, Report, Request, SimCluster, SimRng};
 use super::RunConfig;
 use lottery::{Forget, Last, Lottery, Sell};
 
-/// Two voters lose their majority with one disk. Only an operator's recovery would end that, so such a run leaves those faults out.
+/// Two voters lose their majority with one disk that is wiped or damaged, because its member has no vote until a leader has repaired it.
+/// Only an operator's recovery would end that, so such a run leaves those faults out.
 fn without_lost_majority(run: RunConfig) -> RunConfig {
     if run.nodes != 2 {
         return run;
     }
-    let (wipes, others): (Vec<_>, Vec<_>) =
-        run.planned().into_iter().partition(|fault| fault.kind == FaultKind::WipedDisk);
-    if wipes.is_empty() {
+    let (losses, others): (Vec<_>, Vec<_>) =
+        run.planned().into_iter().partition(|fault| matches!(fault.kind, FaultKind::WipedDisk | FaultKind::BitFlip));
+    if losses.is_empty() {
         return run;
     }
     RunConfig { only_faults: Some(others.iter().map(|fault| fault.number).collect()), ..run }
