@@ -355,7 +355,7 @@ impl<S: StateMachine> LocalCluster<S> {
         self.stop(id).await;
         let placement = Placement::on_thread(&self.thread);
         let mut member = self.builder.member.clone();
-        member.builds.is_local_cluster = true;
+        member.builds.ends_with_process = self.builder.data_dir.is_none();
         let builder = RaftHost::builder()
             .node(id)
             .cluster("local")

@@ -103,5 +103,8 @@ pub const DATE_AND_RANDOM: u32 = 6;
 /// Since 0.1.6. In a SQLite function, a type that asks for a list or a map gets a text that is no such JSON, as before revision 6.
 pub const TEXT_COLUMNS: u32 = 7;
 
+/// Since 0.2.0. A shard and a state on disk can have a build in charge. A group rises to this revision before its first switch.
+pub const ONE_BUILD_BY_DEFAULT: u32 = 8;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
-pub const NEWEST: u32 = 7;
+pub const NEWEST: u32 = 8;

@@ -39,7 +39,7 @@ pub(crate) struct Application {
     pub(crate) passes_preflights: bool,
     /// The path before the routes for operators, without a slash at its end, if the node is embedded.
     pub(crate) embedded_at: Option<String>,
-    /// Whether the program has asked for one build at a time.
+    /// Whether the program leaves one build at a time on.
     pub(crate) runs_one_build: bool,
     /// Whether the node refuses all requests that are not for operators.
     pub(crate) only_hands_over: bool,

@@ -133,7 +133,7 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
             checks_origins: true,
             has_default_cors: true,
             passes_preflights: false,
-            runs_one_build: false,
+            runs_one_build: true,
             tasks,
         }
     }
@@ -336,14 +336,19 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self.host(|host, _| host.supervised())
     }
 
-    /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, so that you can change any rule without a version. It
-    /// also makes the program [strict](Self::strict). For an embedded node, call it before [`embed`](Self::embed).
-    /// [DEPLOYING](raft_actor::manual::operate::deploying) shows a release.
-    ///
-    /// Add this call in a release that changes no rule. A program with entities, or with a state on disk, refuses to start.
-    pub fn one_build_at_a_time(mut self) -> Self {
-        self.runs_one_build = true;
+    /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, as is the default for every program with its own
+    /// handlers or functions. It also makes the program [strict](Self::strict). For an embedded node, call it before
+    /// [`embed`](Self::embed). [DEPLOYING](raft_actor::manual::operate::deploying) shows a release.
+    pub fn one_build_at_a_time(self) -> Self {
         self.host(|host, _| host.one_build_at_a_time())
+    }
+
+    /// Lets [members with different builds](HostBuilder::allow_mixed_builds) run commands, so that a release moves no state. **You must
+    /// then give each changed rule a [version](raft_actor::StateMachine::version).** For an embedded node, call it before
+    /// [`embed`](Self::embed).
+    pub fn allow_mixed_builds(mut self) -> Self {
+        self.runs_one_build = false;
+        self.host(|host, _| host.allow_mixed_builds())
     }
 
     /// Lets the executables with this [name](HostBuilder::release_name) count as one build if they are for different architectures. Use

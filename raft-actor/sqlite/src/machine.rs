@@ -1,5 +1,6 @@
 //! The state machine: its directory, its commands and queries, and the framework's records.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
@@ -460,6 +461,10 @@ impl StateMachine for Sqlite {
 }
 
 impl OnDisk for Sqlite {
+    fn type_without_user_code(&self) -> Option<TypeId> {
+        self.writer.functions.by_name.is_empty().then(TypeId::of::<Self>)
+    }
+
     fn commit(&mut self, records: &Records) -> io::Result<()> {
         self.commit_with(Some(records)).map_err(|error| self.damage.describe(error))
     }

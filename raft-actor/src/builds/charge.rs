@@ -13,6 +13,8 @@
 use raft_actor_core::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
+use crate::revision;
+
 /// The program that a member runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BuildId {
@@ -147,6 +149,11 @@ impl Charge {
             Some(release) => release.name(),
             None => "none".to_owned(),
         }
+    }
+
+    /// Returns the revision that the group needs for a switch. Earlier builds would not keep the first one of a shard or a database.
+    pub(crate) fn revision_of_next_switch(&self) -> u32 {
+        if self.release.is_some() { revision::ONE_BUILD } else { revision::ONE_BUILD_BY_DEFAULT }
     }
 
     /// Returns whether another build is in charge.

@@ -1,6 +1,6 @@
 //! The door between a user's state machine and the host. Behind it, the code that starts a group is compiled once.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -90,6 +90,9 @@ pub(super) struct MachineTraits {
     pub(super) queries_read_time: bool,
     /// Whether the state is durable without the records of the framework.
     pub(super) forgets_records: bool,
+    pub(super) is_saved_by_serde: bool,
+    /// See [`OnDisk::type_without_user_code`].
+    pub(super) runs_only_library: bool,
     pub(super) declaration: Declaration,
     pub(super) actors: Option<OwnActors>,
 }
@@ -160,6 +163,11 @@ struct Loads {
     foreign: Option<ForeignLoad>,
 }
 
+/// A wrapper may pass the question on, but the answer then names another type than its own.
+fn runs_only_library(disk: Option<&mut dyn OnDisk>, machine: TypeId) -> bool {
+    disk.is_some_and(|disk| disk.type_without_user_code() == Some(machine))
+}
+
 fn describe_missing_digest(state: &str) -> String {
     format!(
         "the state {state} has no digest, so nothing would notice if its members differ. It needs one, because it is on disk or has a \
@@ -202,6 +210,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             needs_dates: S::needs_date_and_random(),
             queries_read_time: S::queries_read_time(),
             forgets_records: !is_in_memory && self.0.on_disk().is_none(),
+            is_saved_by_serde: S::loader_of_new_state().is_some(),
+            runs_only_library: runs_only_library(self.0.on_disk(), TypeId::of::<S>()),
             can_fork: is_in_memory && self.0.fork().is_some(),
         }
     }

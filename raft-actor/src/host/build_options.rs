@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 
+use super::any_machine::MachineTraits;
 use super::member_options::MemberConfig;
+use super::start_group::GroupLifetime;
 use super::{HostBuilder, StartError};
 use crate::builds::{BuildId, Charge, StandbyProgress, TrialRules};
 use crate::node::BuildSetup;
@@ -23,8 +25,10 @@ pub(crate) struct BuildOptions {
     allows_mixed_builds: bool,
     release_name: Option<Arc<str>>,
     holds_switch: bool,
-    /// Whether all members run in this process, so that there is no other build.
-    pub(crate) is_local_cluster: bool,
+    /// Whether the group lives and ends in this process, so that it never meets another build.
+    pub(crate) ends_with_process: bool,
+    /// Whether only the library's code applies the commands. Its [revisions](crate::revision) keep different builds in agreement.
+    runs_only_library: bool,
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
@@ -34,16 +38,14 @@ pub(crate) struct BuildOptions {
 
 impl HostBuilder {
     /// Lets only one build run the commands, so that you can change any rule without a [version](crate::StateMachine::version).
-    /// It also makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
+    /// **That is the default for every group that runs your code.** This call also asks for it for SQLite without functions, and
+    /// makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
     ///
     /// A node with another executable passes its requests on to the leader. When most voters have it, writes pause while the state
-    /// moves to it as a snapshot. Add this call in a release that changes no rule. A new cluster takes no command while its founders run
-    /// different builds.
+    /// moves to it as a snapshot. A new cluster takes no command while its founders run different builds.
     ///
     /// A node with a small state takes a snapshot about five seconds after the last command, so that another build can follow a crash.
     /// [`snapshot_every`](Self::snapshot_every) turns that off.
-    ///
-    /// It is only for [a host with one group](Self::start) whose state is in memory. Any other host refuses to start.
     ///
     /// # Special cases
     /// A *standby* is a node whose executable is not the build in charge.
@@ -64,8 +66,9 @@ impl HostBuilder {
         self.strict()
     }
 
-    /// Overrides [`one_build_at_a_time`](Self::one_build_at_a_time). When all members run the build in charge with this option,
-    /// members with different builds may run commands again.
+    /// Lets members with different builds run commands, so that a release moves no state. **You must then give each changed rule a
+    /// [version](crate::StateMachine::version).** It overrides [`one_build_at_a_time`](Self::one_build_at_a_time). If a build is in
+    /// charge, the option takes effect when all members run that build with it.
     pub fn allow_mixed_builds(mut self) -> Self {
         self.member.builds.allows_mixed_builds = true;
         self
@@ -108,8 +111,16 @@ impl HostBuilder {
 }
 
 impl BuildOptions {
+    /// Returns whether the member asks for one build at a time.
     pub(super) fn is_wanted(&self) -> bool {
-        self.is_asked_for && !self.allows_mixed_builds
+        let is_default = !self.ends_with_process && !self.runs_only_library;
+        (self.is_asked_for || is_default) && !self.allows_mixed_builds
+    }
+
+    /// Returns the options of one of several groups, on a `host` with these options.
+    pub(super) fn on_host(&self, host: &Self) -> Self {
+        let is_snapshot_interval_chosen = self.is_snapshot_interval_chosen.or(host.is_snapshot_interval_chosen);
+        Self { is_snapshot_interval_chosen, ..host.clone() }
     }
 
     /// Fails if the program asks for one build at a time, and `is_supported` is false. `what` describes the host.
@@ -124,13 +135,13 @@ impl BuildOptions {
         Err(StartError::Settings { what })
     }
 
-    /// Fails if the program asks for one build at a time, and the host has no hash of its executable.
-    pub(super) fn check_executable(&self, hash: Option<u64>) -> Result<(), StartError> {
-        if hash.is_some() || !self.is_asked_for {
+    /// Fails if the member asks for one build at a time, and the host has no hash of its executable.
+    fn check_executable(&self, hash: Option<u64>) -> Result<(), StartError> {
+        if hash.is_some() || !self.is_wanted() {
             return Ok(());
         }
-        let what = "one_build_at_a_time has to read the executable, which it cannot. Correct the mode of that file, so that the node's \
-                    user may read it (chmod a+r), and start again. The warning in the log has the error";
+        let what = "the node has to read its executable to tell builds apart, which it cannot. Correct the mode of that file, so that \
+                    the node's user may read it (chmod a+r), and start again. The warning in the log has the error";
         Err(StartError::Settings { what: what.to_owned() })
     }
 
@@ -140,13 +151,54 @@ impl BuildOptions {
             return Ok(());
         } else if !schema.is_saved_by_serde {
             "serde to save it, and this one has a handwritten Snapshot. Remove the schema, and convert old data in `load`"
-        } else if !self.is_asked_for && !self.is_local_cluster {
-            "one_build_at_a_time, on a host with one group. Add that call. If the cluster runs already, add it in a release before the \
-             one with the schema"
+        } else if self.runs_only_library {
+            "a host with one group"
         } else {
             return Ok(());
         };
         Err(StartError::Settings { what: format!("a state with a schema needs {needs}; see {PAGE}") })
+    }
+}
+
+impl MemberConfig {
+    /// Decides whether the member asks for one build at a time, and fails if it does but its state cannot pass to another build.
+    pub(super) fn settle_builds(
+        &mut self,
+        traits: &MachineTraits,
+        lifetime: GroupLifetime,
+        executable: Option<u64>,
+    ) -> Result<(), StartError> {
+        self.builds.check(traits.is_in_memory, "this state is on disk")?;
+        let is_unsupported = !traits.forgets_records && !traits.is_in_memory || lifetime == GroupLifetime::OfItsOwn;
+        self.builds.runs_only_library = traits.runs_only_library || self.is_directory() || is_unsupported;
+        if self.is_directory() {
+            self.builds.is_asked_for = false;
+        }
+        self.builds.check_executable(executable)?;
+        if !self.builds.is_wanted() {
+            return Ok(());
+        }
+        let (cause, way) = if traits.forgets_records {
+            ("has durable_through without on_disk, so it cannot store which build is in charge", "Implement OnDisk")
+        } else if traits.is_in_memory && !traits.is_saved_by_serde && !self.asks_for_snapshots(traits) {
+            (
+                "has a handwritten Snapshot, and the program never asks for a snapshot",
+                "If save and load keep the whole state, call one_build_at_a_time()",
+            )
+        } else {
+            return Ok(());
+        };
+        let what = format!(
+            "a release with a changed rule could split the state {}, because that {cause}. {way}. Or call allow_mixed_builds(), and \
+             give each changed rule a version; see docs/operate/DEPLOYING.md#programs-that-are-refused",
+            traits.type_name
+        );
+        Err(StartError::Settings { what })
+    }
+
+    /// Returns whether the program relies on snapshots even with mixed builds. Otherwise its `save` may be a stub.
+    pub(super) fn asks_for_snapshots(&self, traits: &MachineTraits) -> bool {
+        self.is_strict || traits.is_strict || self.settings.snapshot_entries > 0 || self.settings.snapshot_bytes > 0
     }
 }
 
@@ -199,10 +251,10 @@ mod tests {
 
     #[test]
     fn unreadable_executable_is_refused_with_advice_on_its_mode() {
-        let asked = BuildOptions { is_asked_for: true, ..BuildOptions::default() };
+        let asked = BuildOptions::default();
         let advice = asked.check_executable(None).expect_err("builds cannot be told apart").to_string();
         assert!(advice.contains("Correct the mode") && !advice.contains("Remove"), "{advice}");
         assert!(asked.check_executable(Some(1)).is_ok());
-        assert!(BuildOptions::default().check_executable(None).is_ok());
+        assert!(BuildOptions { allows_mixed_builds: true, ..asked }.check_executable(None).is_ok());
     }
 }

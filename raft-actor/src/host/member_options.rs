@@ -10,6 +10,7 @@ use std::time::Duration;
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
 
 use super::StartError;
+use crate::builds::Charge;
 use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
 use crate::revision;
@@ -140,6 +141,7 @@ impl MemberOptions {
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.or(host.staggers_snapshots_from_bytes),
             spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
             check_state_every: self.check_state_every.or(host.check_state_every),
+            builds: self.builds.on_host(&host.builds),
             is_strict: self.is_strict || host.is_strict,
             is_supervised: self.is_supervised || host.is_supervised,
             passes_panics_to_hook: self.passes_panics_to_hook || host.passes_panics_to_hook,
@@ -254,12 +256,12 @@ impl MemberConfig {
     }
 
     /// Returns the revision that these options need.
-    pub(super) fn needed_revision(&self, is_supervised: bool) -> u32 {
+    pub(super) fn needed_revision(&self, is_supervised: bool, charge: &Charge) -> u32 {
         let has_key_lifetime = self.key_limits.lifetime != KeyLimits::default().lifetime;
         let needs = [
             (is_supervised, revision::SUPERVISION),
             (has_key_lifetime, revision::KEY_SETTINGS),
-            (self.builds.is_wanted(), revision::ONE_BUILD),
+            (self.builds.is_wanted(), charge.revision_of_next_switch()),
             (self.dates.are_needed, revision::DATE_AND_RANDOM),
         ];
         needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, revision)| revision).max().unwrap_or(0)

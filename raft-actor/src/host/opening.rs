@@ -53,6 +53,7 @@ impl<'a> Opening<'a> {
         mut machine: AnyMachine,
         mut config: MemberConfig,
         claim: GroupClaim,
+        lifetime: GroupLifetime,
     ) -> Result<Self, GroupError> {
         let home = &host.shared.home;
         let executable = host.shared.executable;
@@ -61,8 +62,7 @@ impl<'a> Opening<'a> {
         config.adapt_to(&traits.declaration)?;
         config.dates.are_written = traits.needs_dates;
         config.dates.are_needed |= traits.needs_dates;
-        config.builds.check(traits.is_in_memory, "this state is on disk")?;
-        config.builds.check_executable(executable)?;
+        config.settle_builds(&traits, lifetime, executable)?;
         config.builds.check_schema(machine.state().schema())?;
         machine.set_executable(executable.unwrap_or_default());
         let snapshots = {

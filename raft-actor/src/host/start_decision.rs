@@ -134,7 +134,7 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
         cannot_undo: config.is_supervised && machine.undoes_panics && lacks_needed_revision,
     };
     let mut needs = machine.needs;
-    needs.add(Needs::rules_of(config.needed_revision(is_supervised)));
+    needs.add(Needs::rules_of(config.needed_revision(is_supervised, &state.charge)));
 
     let rules = guard_rules(executable, config, traits, &machine, &log);
     let is_standby = state.foreign.is_some();
@@ -202,7 +202,6 @@ fn guard_rules(
     log: &LogFacts,
 ) -> GuardRules {
     let is_strict = config.is_strict || traits.is_strict;
-    let asks_for_snapshots = config.settings.snapshot_entries > 0 || config.settings.snapshot_bytes > 0;
     GuardRules {
         build: executable.map(|executable| Build::new(executable, traits.type_name, machine.version)),
         is_strict,
@@ -211,7 +210,7 @@ fn guard_rules(
         replays_through: log.last,
         has_digest: traits.has_digest,
         is_in_memory: traits.is_in_memory,
-        may_take_snapshots: is_strict || asks_for_snapshots,
+        may_take_snapshots: config.asks_for_snapshots(traits) || config.builds.is_wanted(),
     }
 }
 

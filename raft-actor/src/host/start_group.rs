@@ -32,7 +32,7 @@ impl RaftHost {
         claim: GroupClaim,
         lifetime: GroupLifetime,
     ) -> Result<StartedGroup, GroupError> {
-        let opening = Opening::begin(self, group, machine, config, claim).await?;
+        let opening = Opening::begin(self, group, machine, config, claim, lifetime).await?;
         let mut loaded = if opening.is_just_recovered() {
             opening.begin_new_history().await?
         } else {

@@ -37,6 +37,7 @@ fn server() -> Server<Store, HistoryOptions> {
     Server::with_options("raft-kv", |_: &NodeSetup<HistoryOptions>| Ok(Store::default()))
         .version(VERSION)
         .about(ABOUT)
+        .allow_mixed_builds()
         .example(|first, last| format!("curl -X PUT {first}/kv/x -d 3\ncurl {last}/kv/x"))
         .host(|host, _| host.placement(Placement::own_threads().apply_inline()))
         .routes(move |app| app.app_data(bodies.clone()).configure(http::data_routes))

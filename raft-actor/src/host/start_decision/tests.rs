@@ -77,6 +77,8 @@ fn judge(changes: &[Change]) -> StartDecision {
             needs_dates: false,
             queries_read_time: false,
             forgets_records: false,
+            is_saved_by_serde: true,
+            runs_only_library: false,
             declaration: Default::default(),
             actors: None,
         },

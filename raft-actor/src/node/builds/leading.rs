@@ -10,7 +10,6 @@ use crate::builds::{Duty, Group, LeaderReport, Plan, Report, StopRule, stop_rule
 use crate::node::context::{Order, PartContext};
 use crate::node::requests::proposals::{self, OwnEntry};
 use crate::remedy::Remedy;
-use crate::revision;
 
 /// After a pause that has failed, the group serves this many times as long before the next one.
 const SERVES_PER_PAUSE: u32 = 10;
@@ -96,7 +95,7 @@ impl Leading {
             let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);
             asks_for_option = matches!(plan, Plan::AskForOption(_));
             let is_pause = matches!(plan, Plan::Pause(_));
-            waits_for = self.follow(cx, plan, revision);
+            waits_for = self.follow(cx, plan, revision, group.charge.revision_of_next_switch());
             asks_for_option |= is_pause && self.keeps_overrunning(cx.now);
         }
         let mut report =
@@ -122,7 +121,7 @@ impl Leading {
     }
 
     /// Returns what the switch waits for.
-    fn follow(&mut self, cx: &mut PartContext<'_>, plan: Plan, revision: u32) -> Option<String> {
+    fn follow(&mut self, cx: &mut PartContext<'_>, plan: Plan, revision: u32, needed_revision: u32) -> Option<String> {
         let may_append = proposals::may_propose_own(cx) && !cx.raft.log().configuration().is_joint();
         match plan {
             Plan::Nothing => {
@@ -134,8 +133,8 @@ impl Leading {
                 self.end_pause(cx, &reason);
                 Some(reason)
             }
-            Plan::Append(_) if revision < revision::ONE_BUILD => {
-                Some(format!("the group has yet to rise to revision {}", revision::ONE_BUILD))
+            Plan::Append(_) if revision < needed_revision => {
+                Some(format!("the group has yet to rise to revision {needed_revision}"))
             }
             Plan::Append(_) | Plan::Pause(_) if !may_append => {
                 let reason = "the leader changes the members, hands over, or has a full disk";

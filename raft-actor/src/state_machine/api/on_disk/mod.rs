@@ -326,6 +326,13 @@ pub trait OnDisk {
         Err(cannot_erase())
     }
 
+    /// Returns the machine's own type if it is one of this project's, and runs no code of the application. A group with exactly that
+    /// type mixes builds by default.
+    #[doc(hidden)]
+    fn type_without_user_code(&self) -> Option<std::any::TypeId> {
+        None
+    }
+
     /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
     /// machine starts.
     fn report_damage_to(&mut self, reporter: DamageReporter) {
