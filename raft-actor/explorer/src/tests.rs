@@ -44,7 +44,11 @@ fn each_broken_rule_for_builds_is_caught() {
     let switch = BuildBounds { standbys: 2, writes: 1, ..BuildBounds::NONE };
     let full_stop = BuildBounds { writes: 1, stops: 3, ..BuildBounds::NONE };
     let rollout = BuildBounds { writes: 1, crashes: 3, starts: 3, is_rollout: true, ..BuildBounds::NONE };
+    let databases = BuildBounds { is_on_disk: true, standbys: 1, ..full_stop };
+    let first = BuildBounds { begins_mixed: true, crashes: 1, starts: 1, is_on_disk: true, ..switch };
     for (bounds, rule, invariant) in [
+        (first, BrokenRule::FirstSwitchBeforeCheck, "first_switch_agrees"),
+        (databases, BrokenRule::SwitchAlwaysNeedsMajority, "clean_stop"),
         (switch, BrokenRule::AnyBuildRunsCommands, "one_build"),
         (switch, BrokenRule::StandbySkipsCommands, "complete_state"),
         (switch, BrokenRule::SwitchBeforeTransfer, "switch_has_state"),

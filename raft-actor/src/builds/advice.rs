@@ -2,7 +2,7 @@
 //!
 //! An operator replaces the value of that option. So each message names the whole value: its own name first, and then those that are set.
 
-use raft_actor_core::LogIndex;
+use raft_actor_core::{LogIndex, NodeId};
 
 use super::plan::{Group, Member};
 use super::report::{Duty, StandbyReport};
@@ -18,6 +18,10 @@ pub(crate) fn whole_value<'a>(name: &'a str, others: impl IntoIterator<Item = &'
         }
     }
     names.join(",")
+}
+
+fn runs_build_in_charge(group: &Group<'_>, id: NodeId) -> bool {
+    matches!(group.report_of(id), Some(report) if !group.charge.excludes(report.build.executable))
 }
 
 /// Names the ways on if entries follow the `newest` stored state. `standbys`: those that could run their commands.
@@ -46,6 +50,16 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
             halted.id
         );
     }
+    let has_last_state = |(_, standby): &(_, &StandbyReport)| standby.reached.next() == group.charge.since;
+    let mut other_builds = group.standbys().filter(|(id, _)| !runs_build_in_charge(group, *id));
+    if let Some((id, standby)) = other_builds.find(has_last_state)
+        && standby.is_on_disk
+        && newest < group.charge.since
+    {
+        return format!(
+            "build {name} is in charge, but has no state. Start it on node {id}, whose database has all commands of the earlier build"
+        );
+    }
     let first_step = match group.members.iter().find(|member| member.report.is_none()) {
         Some(absent) => {
             format!(
@@ -55,6 +69,18 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
         }
         None => String::new(),
     };
+    if group.standbys().all(|(id, _)| runs_build_in_charge(group, id)) && newest < group.charge.since {
+        let safe_way = if standbys.iter().any(|standby| standby.is_on_disk) {
+            "Start the earlier build on one node that has its data, and replace it when it is a standby. Or let"
+        } else {
+            "Restore a backup, or let"
+        };
+        return format!(
+            "{first_step}build {name} is in charge, but no node that answers has the last state of the earlier build. {safe_way} build \
+             {name} run the commands after entry {newest}, which may change results that clients have seen: start the members with the \
+             option accept_replay set to {value}; see {PAGE}#after-a-crash-of-all-nodes{loss}"
+        );
+    }
     format!(
         "{first_step}no member with the build in charge, {name}, serves, and entries follow its last stored state at entry {newest}. Only \
          that build knows their results. Start it again on one node that has its data, and replace it by a graceful stop when it is ready. Or let the new build run \

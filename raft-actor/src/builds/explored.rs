@@ -13,11 +13,11 @@ use super::plan::{Group, Member, Plan};
 use super::report::{Duty, LeaderReport, Report, StandbyReport};
 use super::standby::{self, LoadOutcome, StandbyProgress, TrialRules};
 
-/// The build in charge, and the index of its switch.
+/// The build in charge, and the index of its switch. There is none before the first switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "the fields are those of the production type")]
 pub struct ExploredCharge {
-    pub build: u8,
+    pub build: Option<u8>,
     pub since: u8,
 }
 
@@ -37,6 +37,7 @@ pub struct ExploredReport {
     pub build: u8,
     pub is_stopping: bool,
     pub accepts_replay: bool,
+    pub is_on_disk: bool,
     pub snapshot: u8,
     pub reached: u8,
     pub standby: Option<ExploredStandby>,
@@ -82,7 +83,7 @@ fn release(build: u8) -> Release {
 
 impl ExploredCharge {
     fn real(self) -> Charge {
-        Charge { release: Some(release(self.build)), since: index(self.since) }
+        Charge { release: self.build.map(release), since: index(self.since) }
     }
 
     /// Returns whether another build is in charge.
@@ -105,6 +106,11 @@ impl ExploredCharge {
 }
 
 impl ExploredReport {
+    /// Returns the entry after which a standby's next snapshot has to end.
+    pub fn last_kept(self) -> u8 {
+        self.real(&Charge::default()).last_kept().get() as u8
+    }
+
     fn progress(self) -> Option<StandbyProgress> {
         let standby = self.standby?;
         let load = match standby.is_loaded {
@@ -126,7 +132,8 @@ impl ExploredReport {
             trial: TrialRules::default().judge(&progress, took),
             is_left_behind: progress.is_left_behind,
             accepts_replay: self.accepts_replay,
-            loads_unverified: true,
+            loads_unverified: !self.is_on_disk,
+            is_on_disk: self.is_on_disk,
             ..StandbyReport::default()
         });
         Report {
@@ -168,8 +175,8 @@ impl ExploredGroup {
     }
 
     /// Decides for a leader whose log ends at `last`, and that has waited long enough for all reports.
-    pub fn plan(&self, leader: ExploredReport, last: u8) -> ExploredPlan {
-        match self.real().plan(&leader.real(&self.charge), index(last), true) {
+    pub fn plan(&self, leader: ExploredReport, last: u8, states_agree: bool) -> ExploredPlan {
+        match self.real().plan(&leader.real(&self.charge), index(last), true, states_agree) {
             Plan::Nothing | Plan::Wait(_) | Plan::AskForOption(_) => ExploredPlan::Wait,
             Plan::Pause(_) => ExploredPlan::Pause,
             Plan::Append(switch) => ExploredPlan::Append(ExploredEntry::Switch {

@@ -4,7 +4,12 @@
 //! state that has the whole log. Until then the old build has given up nothing, so a failure only ends the pause. From then on, any
 //! majority has a member that can serve with the new build.
 //!
-//! A standby may lead if no voter serves. It follows the same rule, so it switches exactly if a stored state has all commands.
+//! **If no voter serves, one voter with that state suffices**, once most voters run the new build. A standby may then lead. After a stop
+//! of all members, only the last one may have all commands. A transfer would prolong the outage, and a standby cannot copy its database at
+//! all. The switch takes nothing away, because the state exists as often after it as before it, and its owner then serves and gives copies.
+//!
+//! **The first switch moves no state**, so each member goes on with its own. Different builds may have run the earlier commands. So that
+//! switch waits until all members run one build, and a check has found that all of them agree.
 
 use raft_actor_core::{Configuration, LogIndex, NodeId};
 
@@ -108,8 +113,10 @@ impl<'a> Group<'a> {
 
     /// Decides for the leader that has this `own` report. Its log ends at `last`, and it knows the charge there.
     /// `has_heard_all`: whether each member that runs has had the time to report.
-    pub(crate) fn plan(&self, own: &Report, last: LogIndex, has_heard_all: bool) -> Plan {
-        let Some(current) = &self.charge.release else { return self.plan_adoption(own) };
+    /// `states_agree`: whether the group has run no command, or a check has found one state on all members since they run their
+    /// present executables. Only the first switch depends on it.
+    pub(crate) fn plan(&self, own: &Report, last: LogIndex, has_heard_all: bool, states_agree: bool) -> Plan {
+        let Some(current) = &self.charge.release else { return self.plan_adoption(own, states_agree) };
         if own.duty == Duty::Serves
             && let Some(switch) = self.switch_without_transfer(current)
         {
@@ -134,7 +141,9 @@ impl<'a> Group<'a> {
             }
             return self.wait_for_voters(&target, &standbys, is_served);
         }
-        if fit.iter().filter(|(_, _, standby)| standby.reached >= last).count() >= self.majority() {
+        let complete = Vec::from_iter(fit.iter().filter(|(_, _, standby)| standby.reached >= last));
+        let is_outage = !is_served && has_heard_all;
+        if complete.len() >= self.majority() || (is_outage && complete.iter().copied().any(suffices_alone)) {
             return Plan::Append(Switch::to(target));
         }
         if own.duty == Duty::Serves && !own.is_stopping {
@@ -147,7 +156,7 @@ impl<'a> Group<'a> {
     }
 
     /// The first switch changes no build. So it needs one build on all members, and no transfer.
-    fn plan_adoption(&self, own: &Report) -> Plan {
+    fn plan_adoption(&self, own: &Report, states_agree: bool) -> Plan {
         if !own.is_wanted || own.duty != Duty::Serves {
             return Plan::Nothing;
         }
@@ -156,7 +165,10 @@ impl<'a> Group<'a> {
             Some((id, obstacle)) => {
                 Plan::Wait(format!("no build is in charge yet, because node {id} {}", obstacle.cause()))
             }
-            None => Plan::Append(Switch::to(release)),
+            None if states_agree => Plan::Append(Switch::to(release)),
+            None => Plan::Wait(
+                "no build is in charge yet, because no check has found the same state on all members".to_owned(),
+            ),
         }
     }
 
@@ -268,7 +280,7 @@ impl<'a> Group<'a> {
                 member.id
             ));
         }
-        if fit.iter().any(|(id, report, standby)| report.snapshot < newest || self.awaits_unverified(*id, standby)) {
+        if fit.iter().any(|(id, report, standby)| report.last_kept() < newest || self.awaits_unverified(*id, standby)) {
             return Plan::Wait(format!("the members fetch the last state of build {name}"));
         }
         let migrations = Vec::from_iter(fit.iter().filter_map(|(_, _, standby)| standby.migration));
@@ -279,17 +291,27 @@ impl<'a> Group<'a> {
         if target.schema() < current.schema() {
             return Plan::Wait(migration::describe_earlier_schema(&name));
         }
-        // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
-        match fit.iter().find(|(_, report, standby)| standby.accepts_replay && report.charge.since == self.charge.since)
-        {
+        // No standby can give its database to another one. So the one that has come furthest replays, and keeps the most results.
+        let stored = fit.iter().map(|(_, report, _)| report.last_kept()).fold(newest, LogIndex::max);
+        let may_replay = |(_, report, standby): &&StandbyVoter<'_>| {
+            // The operator has accepted the replay of one build, and not that of the build which an earlier replay has put in charge.
+            standby.accepts_replay && report.charge.since == self.charge.since && report.last_kept() >= stored
+        };
+        match fit.iter().find(may_replay) {
             Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),
             None => Plan::AskForOption(advise_on_replay(
                 self,
-                newest,
+                stored,
                 &Vec::from_iter(fit.iter().map(|(.., standby)| *standby)),
             )),
         }
     }
+}
+
+/// Returns whether a switch may rest on this standby's state alone. The arguments for a [migration] and for an
+/// [unverified snapshot](super::unverified) need a majority.
+fn suffices_alone((_, report, standby): &StandbyVoter<'_>) -> bool {
+    standby.migration.is_none() && report.last_stored() == report.snapshot
 }
 
 type StandbyVoter<'a> = (NodeId, &'a Report, &'a StandbyReport);

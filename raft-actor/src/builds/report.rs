@@ -72,6 +72,9 @@ pub(crate) struct StandbyReport {
     /// Whether its trial has failed because it would drop or change values, which that value accepts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_acceptance: bool,
+    /// Whether its state is a database. That may be later than its snapshot, and the standby can give it to no other member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_on_disk: bool,
 }
 
 /// The result of a standby's migration.
@@ -122,6 +125,15 @@ impl Report {
         match &self.duty {
             Duty::Standby(standby) => Some(standby),
             Duty::Serves | Duty::HandsOver { .. } | Duty::Unable => None,
+        }
+    }
+
+    /// Returns the last entry whose state a standby would have after a restart. It loads no snapshot that ends there or earlier, because
+    /// that would overwrite results which may exist nowhere else.
+    pub(crate) fn last_kept(&self) -> LogIndex {
+        match self.standby() {
+            Some(standby) if standby.is_on_disk => standby.reached.max(self.snapshot),
+            Some(_) | None => self.snapshot,
         }
     }
 

@@ -19,7 +19,7 @@ use raft_actor::internal::explore::explored_builds::{
 
 use self::log::Log;
 use self::member::{Member, Process};
-use super::System;
+use super::{System, require};
 use crate::search::{self, Violation, Witnesses};
 
 const OLD: u8 = 0;
@@ -38,6 +38,10 @@ pub(crate) const REPLAYS: &str = "a member replays";
 pub(crate) const NEEDS_OLD_BUILD: &str = "only the build in charge can go on";
 pub(crate) const STOPS_ALL: &str = "all members have stopped cleanly";
 pub(crate) const FAILS_TRIAL: &str = "a standby cannot load the state";
+pub(crate) const SWITCHES_FIRST: &str = "the first switch is committed";
+pub(crate) const FINDS_DIFFERENCE: &str = "a check finds that members with one build differ";
+pub(crate) const SWITCHES_ON_ONE: &str = "a switch rests on the state of one member";
+pub(crate) const SWITCHES_IN_PLACE: &str = "a switch rests on a state that no snapshot has";
 pub(crate) const ENDS_ROLLOUT: &str = "the rollout replaces the last member";
 
 /// The bounds of a search. A number says how often something may happen in a run.
@@ -46,6 +50,10 @@ pub(crate) struct BuildBounds {
     pub(crate) voters: usize,
     /// How many of the voters begin as standbys that have passed their trial.
     pub(crate) standbys: usize,
+    /// Whether no build is in charge at first. The standbys then serve with the new build.
+    pub(crate) begins_mixed: bool,
+    /// Whether each state is a database, which no standby can give. It loses its last commits if all members crash at once.
+    pub(crate) is_on_disk: bool,
     pub(crate) writes: u8,
     /// One member crashes, or all at once.
     pub(crate) crashes: u8,
@@ -69,6 +77,8 @@ impl BuildBounds {
     pub(crate) const NONE: Self = Self {
         voters: 3,
         standbys: 0,
+        begins_mixed: false,
+        is_on_disk: false,
         writes: 0,
         crashes: 0,
         stops: 0,
@@ -90,6 +100,8 @@ pub(crate) enum BrokenRule {
     SwitchBeforeTransfer,
     MembersStopAtOnce,
     EveryStandbyIsReady,
+    FirstSwitchBeforeCheck,
+    SwitchAlwaysNeedsMajority,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -105,7 +117,12 @@ pub(crate) struct Builds {
     lagging: Option<usize>,
     /// The member that a rollout has ended last.
     replaced: Option<usize>,
+    /// Whether a member has ended without the rules of a stop.
     has_crashed: bool,
+    /// Whether a check has found one state on all members, and none has ended since.
+    states_agree: bool,
+    /// Whether the leader knew of no serving voter when it appended the last switch.
+    may_rest_on_one: bool,
     /// Whether this is a copy on which a check plays its run.
     is_recovering: bool,
 }
@@ -130,6 +147,8 @@ impl Leader {
 pub(crate) enum Step {
     Write,
     Commit,
+    /// All members compare their states.
+    Check,
     /// The new leader's log ends at `kept`.
     Elect {
         leader: usize,
@@ -164,26 +183,54 @@ fn spend(left: &mut u8) -> bool {
 
 impl Builds {
     pub(crate) fn new(bounds: BuildBounds) -> Self {
-        let mut members = vec![Member::FIRST; bounds.voters];
+        let log = Log::new(bounds.begins_mixed);
+        let mut members = vec![Member::new(log.committed_charge(), bounds.is_on_disk); bounds.voters];
         for member in members.iter_mut().rev().take(bounds.standbys) {
             member.start(NEW);
             member.load(member.snapshot, true);
         }
         Self {
             left: bounds,
-            log: Log::default(),
+            log,
             members,
             leader: Some(Leader { member: 0, has_committed: true, is_switching: false }),
             stale: None,
             lagging: None,
             replaced: None,
             has_crashed: false,
+            states_agree: false,
+            may_rest_on_one: false,
             is_recovering: false,
         }
     }
 
     fn breaks(&self, rule: BrokenRule) -> bool {
         self.left.broken_rule == Some(rule)
+    }
+
+    fn is_mixed(&self) -> bool {
+        self.log.committed_charge().build.is_none()
+    }
+
+    fn has_one_build(&self) -> bool {
+        self.members.iter().all(|member| member.is_up() && member.build == self.members[0].build)
+    }
+
+    fn has_one_state(&self) -> bool {
+        self.members.iter().all(|one| self.members.iter().all(|other| one.state.agrees_with(&other.state)))
+    }
+
+    /// Only a check counts in which all members take part, with one build.
+    fn check(&mut self, witnesses: &Witnesses) -> bool {
+        let has_applied_all = self.members.iter().all(|member| member.state.applied == self.log.last());
+        if !self.is_mixed() || !has_applied_all || !self.has_one_build() {
+            return false;
+        }
+        self.states_agree = self.has_one_state();
+        if !self.states_agree {
+            witnesses.add(FINDS_DIFFERENCE);
+        }
+        self.states_agree
     }
 
     fn has_majority(&self) -> bool {
@@ -219,7 +266,8 @@ impl Builds {
     /// as staying, because a leader counts only those that have reported since the stop began.
     fn stop_rule(&self, leader: Leader) -> (bool, bool) {
         let count = |process| self.members.iter().filter(|member| member.process == process).count();
-        if count(Process::Stopping) + count(Process::Stopped) == 0 || self.breaks(BrokenRule::MembersStopAtOnce) {
+        let is_unused = count(Process::Stopping) + count(Process::Stopped) == 0 || self.is_mixed();
+        if is_unused || self.breaks(BrokenRule::MembersStopAtOnce) {
             return (false, true);
         }
         let own = &self.members[leader.member];
@@ -262,7 +310,11 @@ impl Builds {
         self.log.commit = self.log.last();
         let charge = self.log.committed_charge();
         if charge != before && !self.is_recovering {
-            witnesses.add(if charge.build == OLD && before.build == NEW { SWITCHES_BACK } else { SWITCHES });
+            witnesses.add(match (before.build, charge.build) {
+                (None, _) => SWITCHES_FIRST,
+                (Some(NEW), Some(OLD)) => SWITCHES_BACK,
+                (Some(_), _) => SWITCHES,
+            });
             self.check_switch()?;
         }
         Ok(true)
@@ -274,7 +326,7 @@ impl Builds {
             return false;
         }
         let serves = |member: &Member| {
-            let has_build = member.build == self.log.committed_charge().build;
+            let has_build = !self.log.committed_charge().excludes(member.build);
             has_build && member.standby.is_none() && member.process == Process::Running
         };
         let is_handed_over = |leader: Leader| !serves(&self.members[leader.member]) && serves(&self.members[member]);
@@ -292,23 +344,39 @@ impl Builds {
         true
     }
 
-    fn plan(&mut self, unheard: Option<usize>, witnesses: &Witnesses) -> bool {
+    fn plan(&mut self, unheard: Option<usize>, witnesses: &Witnesses) -> Result<bool, Violation> {
         let Some(leader) = self.leader.filter(Leader::knows_charge).filter(|leader| unheard != Some(leader.member))
         else {
-            return false;
+            return Ok(false);
         };
         let own = self.report(leader.member);
-        let switch = match self.view(unheard).plan(own, self.log.last()) {
+        let states_agree = self.states_agree || self.breaks(BrokenRule::FirstSwitchBeforeCheck);
+        let switch = match self.view(unheard).plan(own, self.log.last(), states_agree) {
             ExploredPlan::Append(switch) => switch,
             ExploredPlan::Pause if self.breaks(BrokenRule::SwitchBeforeTransfer) => {
                 ExploredEntry::Switch { to: if own.build == OLD { NEW } else { OLD }, replayed_by: None }
             }
-            ExploredPlan::Wait | ExploredPlan::Pause => return false,
+            ExploredPlan::Wait | ExploredPlan::Pause => return Ok(false),
         };
         // With reports that stay stale or missing, a leader could repeat a switch for ever.
         let is_repeated = self.log.last() > 0 && self.log.entry(self.log.last()) == switch;
         if is_repeated || (self.log.switch_count() >= SWITCHES_MAX && !self.is_recovering) {
-            return false;
+            return Ok(false);
+        }
+        if self.is_mixed() {
+            let is_one = self.has_one_build() && self.has_one_state();
+            require(is_one, "first_switch_agrees", "the first switch finds one build and one state on all members")?;
+        } else if matches!(switch, ExploredEntry::Switch { replayed_by: None, .. }) {
+            let owners = self.members.iter().filter(|member| self.log.is_complete(member.stored().applied));
+            if 2 * owners.count() <= self.members.len() {
+                if self.breaks(BrokenRule::SwitchAlwaysNeedsMajority) {
+                    return Ok(false);
+                }
+                witnesses.add(SWITCHES_ON_ONE);
+            }
+            if !self.members.iter().any(|member| self.log.is_complete(member.snapshot.applied)) {
+                witnesses.add(SWITCHES_IN_PLACE);
+            }
         }
         if own.standby.is_some() {
             witnesses.add(STANDBY_SWITCHES);
@@ -316,9 +384,10 @@ impl Builds {
         if self.stale.is_some_and(|(member, report)| report.build != self.members[member].build) {
             witnesses.add(SWITCHES_ON_STALE_REPORT);
         }
+        self.may_rest_on_one = self.view(unheard).serving_voter().is_none();
         self.log.append(switch);
         self.leader = Some(Leader { is_switching: true, ..leader });
-        true
+        Ok(true)
     }
 
     /// A member that is no standby gets a snapshot only if it lags, as it does from a leader that has compacted its log.
@@ -332,7 +401,10 @@ impl Builds {
         giver.save();
         let is_trial = self.serving_leader() == Some(from);
         let is_first_trial = is_trial && receiver.standby.is_some_and(|its| !its.is_timed && !its.is_left_behind);
-        let has = if receiver.standby.is_some() { receiver.snapshot.applied } else { receiver.state.applied };
+        let has = match receiver.standby {
+            Some(_) => self.report(to).last_kept(),
+            None => receiver.state.applied,
+        };
         if giver.snapshot.applied <= has && !is_first_trial {
             return false;
         }
@@ -361,7 +433,8 @@ impl Builds {
 
     fn end(&mut self, member: usize, process: Process, witnesses: &Witnesses) -> Result<(), Violation> {
         self.members[member].end(process);
-        self.has_crashed |= process == Process::Crashed;
+        self.has_crashed |= process == Process::Crashed || self.is_mixed();
+        self.states_agree = false;
         self.leader.take_if(|leader| leader.member == member);
         self.lagging.take_if(|lagging| *lagging == member);
         if self.members.iter().any(Member::is_up) {
@@ -388,7 +461,7 @@ impl Builds {
         let is_leader = self.leads(member);
         self.lagging.take_if(|lagging| is_leader || *lagging == member);
         self.apply(witnesses)?;
-        self.members[member].save();
+        self.members[member].store_at_stop();
         self.end(member, Process::Stopped, witnesses).map(|()| true)
     }
 
@@ -410,11 +483,13 @@ impl Builds {
         Ok(match step {
             Step::Write => self.write(),
             Step::Commit => self.commit(witnesses)?,
+            Step::Check => self.check(witnesses),
             Step::Elect { leader, kept } => self.elect(leader, kept, witnesses),
-            Step::Plan { unheard } => self.plan(unheard, witnesses),
+            Step::Plan { unheard } => self.plan(unheard, witnesses)?,
             Step::Fetch { to, from } => self.fetch(to, from, witnesses),
             Step::Crash(member) => {
                 let is_possible = spend(&mut self.left.crashes) && self.begin_to_end(member);
+                self.members[member].sync();
                 is_possible && self.end(member, Process::Crashed, witnesses).map(|()| true)?
             }
             Step::CrashAll => {
@@ -451,6 +526,7 @@ impl System for Builds {
 
     fn steps(&self) -> Vec<Step> {
         let mut steps = vec![Step::Write, Step::Commit, Step::Plan { unheard: None }, Step::CrashAll, Step::EndDelay];
+        steps.push(Step::Check);
         for member in 0..self.members.len() {
             if !self.members[member].is_up() {
                 steps.extend([OLD, NEW].map(|build| Step::Start { member, build }));

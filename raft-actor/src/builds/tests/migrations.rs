@@ -61,7 +61,7 @@ fn migrated_state_is_not_replayed() {
     let progress = migrated(5, 5, 1);
     let own = reviewed(&mut MigrationCheck::default(), &progress, &[]);
     assert!(!progress.may_replay() && !own.standby().expect("it is one").accepts_replay);
-    let plan = group(&charge(OLD), std::slice::from_ref(&own)).plan(&own, at(9), true);
+    let plan = group(&charge(OLD), std::slice::from_ref(&own)).plan(&own, at(9), true, true);
     assert!(matches!(&plan, Plan::Wait(why) if why.contains("never runs their commands")), "{plan:?}");
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 
 fn plan_in(group: &Group<'_>) -> Plan {
-    group.plan(group.members[0].report.expect("the leader has its own report"), at(9), true)
+    group.plan(group.members[0].report.expect("the leader has its own report"), at(9), true, true)
 }
 
 fn plan(reports: &[Report]) -> Plan {
@@ -30,6 +30,12 @@ fn with_trial(trial: Trial, reached: u64) -> Report {
     standby_with(NEW, StandbyReport { trial, reached: at(reached), ..passed() })
 }
 
+/// Returns the report of a standby whose database is later than its snapshot.
+fn database(executable: u64, reached: u64) -> Report {
+    let standby = StandbyReport { is_on_disk: true, reached: at(reached), ..passed() };
+    Report { snapshot: at(2), ..standby_with(executable, standby) }
+}
+
 fn accepting_replay(reached: u64) -> Report {
     standby_with(NEW, StandbyReport { accepts_replay: true, reached: at(reached), ..passed() })
 }
@@ -50,6 +56,14 @@ fn adoption_names_the_member_that_keeps_it_back() {
     for (third, text) in obstacles {
         assert_waits(adoption(&[serving(OLD), serving(OLD), third]), text);
     }
+}
+
+#[test]
+fn only_the_first_switch_waits_for_a_check() {
+    let unchecked = |charge, reports: &[Report]| group(&charge, reports).plan(&reports[0], at(9), true, false);
+    assert_waits(unchecked(Charge::default(), &[serving(OLD), serving(OLD)]), "no check has found the same state");
+    assert_waits(unchecked(Charge::default(), &[serving(OLD), serving(NEW)]), "node 2 runs another build");
+    assert_eq!(unchecked(charge(OLD), &[serving(OLD), standby(NEW, 9), standby(NEW, 9)]), switch_to(NEW));
 }
 
 #[test]
@@ -115,6 +129,48 @@ fn three_voters_pause_at_the_second_standby() {
 fn switch_needs_the_whole_log_on_a_majority() {
     assert_eq!(plan(&[serving(OLD), standby(NEW, 8), standby(NEW, 9)]), Plan::Pause(4_000));
     assert_eq!(plan(&[serving(OLD), standby(NEW, 9), standby(NEW, 9)]), switch_to(NEW));
+}
+
+#[test]
+fn one_voter_with_all_commands_suffices_if_none_serves() {
+    let reports = [standby(NEW, 5), standby(NEW, 5), standby(NEW, 9)];
+    assert_eq!(plan(&reports), switch_to(NEW));
+    assert_eq!(plan(&[database(NEW, 5), database(NEW, 7), database(NEW, 9)]), switch_to(NEW));
+    assert_waits(group(&charge(OLD), &reports).plan(&reports[0], at(9), false, true), "the members fetch");
+    assert_waits(plan(&[standby(NEW, 9), standby(THIRD, 5), standby(OLD, 5)]), "runs on 1 of the 2 voters");
+}
+
+#[test]
+fn unverified_or_migrated_state_needs_a_majority_even_if_none_serves() {
+    let flaw = Flaw { release: release(OLD), has_other_values: false, error: String::new() };
+    let unverified = Report { snapshot: at(5), unverified: vec![Unverified { end: at(9), flaw }], ..standby(NEW, 9) };
+    let migration = Some(crate::builds::report::MigrationReport { from: at(9), through: at(9), digest: 1 });
+    let migrated = standby_with(NEW, StandbyReport { migration, reached: at(9), ..passed() });
+    for single in [unverified, migrated] {
+        assert!(!matches!(plan(&[standby(NEW, 5), standby(NEW, 5), single.clone()]), Plan::Append(_)));
+        assert_eq!(plan(&[standby(NEW, 5), single.clone(), single]), switch_to(NEW));
+    }
+}
+
+#[test]
+fn only_the_latest_database_replays() {
+    let accepting = |reached| {
+        let standby = StandbyReport { accepts_replay: true, is_on_disk: true, reached: at(reached), ..passed() };
+        Report { snapshot: at(2), ..standby_with(NEW, standby) }
+    };
+    let replay = Switch { replayed_by: Some(NodeId::new(2)), ..Switch::to(release(NEW)) };
+    assert_eq!(plan(&[accepting(5), accepting(7), Report { snapshot: at(4), ..accepting(6) }]), Plan::Append(replay));
+    assert_waits(plan(&[accepting(5), database(NEW, 7), accepting(6)]), "at entry 7");
+    assert_waits(plan(&[accepting(5), Report { snapshot: at(6), ..accepting(7) }]), "the members fetch");
+}
+
+#[test]
+fn build_in_charge_without_a_state_names_the_way_to_one() {
+    let switched = Switch::to(release(NEW)).charge_at(at(8));
+    let plan = |reports: &[Report]| plan_in(&group(&switched, reports));
+    assert_waits(plan(&[database(NEW, 5), database(NEW, 5), database(OLD, 7)]), "Start it on node 3");
+    assert_waits(plan(&[database(NEW, 5), database(NEW, 5)]), "Start the earlier build on one node");
+    assert_waits(plan(&[standby(NEW, 5), standby(NEW, 5)]), "Restore a backup");
 }
 
 #[test]
@@ -273,7 +329,7 @@ fn replay_waits_for_every_newer_state() {
 
     let charge = charge(OLD);
     let reports = [accepting_replay(5), accepting_replay(5)];
-    assert_waits(group(&charge, &reports).plan(&reports[0], at(9), false), fetching);
+    assert_waits(group(&charge, &reports).plan(&reports[0], at(9), false, true), fetching);
 }
 
 #[test]

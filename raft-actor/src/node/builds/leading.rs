@@ -92,7 +92,7 @@ impl Leading {
         if knows_charge && !awaits_takeover && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
             let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
                 || group.members.iter().all(|member| member.report.is_some());
-            let plan = group.plan(own, cx.raft.log().last().index, has_heard_all);
+            let plan = group.plan(own, cx.raft.log().last().index, has_heard_all, true);
             asks_for_option = matches!(plan, Plan::AskForOption(_));
             let is_pause = matches!(plan, Plan::Pause(_));
             waits_for = self.follow(cx, plan, revision, group.charge.revision_of_next_switch());

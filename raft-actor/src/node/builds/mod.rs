@@ -234,6 +234,7 @@ impl Builds {
                 accept_value: setup.accept_value(progress),
                 dropped: setup.trial.refused_loss(progress),
                 awaits_acceptance: setup.trial.awaited_value(progress).is_some(),
+                is_on_disk: false,
             });
         }
         if !cx.service().serves() {

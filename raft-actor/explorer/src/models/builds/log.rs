@@ -14,10 +14,14 @@ pub(super) struct Log {
     pub(super) commit: u8,
     /// The command with which the old build stores a value that the new one cannot load.
     pub(super) stores_old_variant: Option<u8>,
+    /// Whether no build is in charge before the first entry.
+    begins_mixed: bool,
 }
 
 impl Log {
-    pub(super) const FIRST_CHARGE: ExploredCharge = ExploredCharge { build: OLD, since: 0 };
+    pub(super) fn new(begins_mixed: bool) -> Self {
+        Self { begins_mixed, ..Self::default() }
+    }
 
     pub(super) fn last(&self) -> u8 {
         self.entries.len() as u8
@@ -47,10 +51,11 @@ impl Log {
     /// Returns the last switch through this entry, with the member that it tells to replay.
     pub(super) fn switch_through(&self, last: u8) -> (ExploredCharge, Option<u8>) {
         let switch = (1..=last).rev().find_map(|since| match self.entry(since) {
-            ExploredEntry::Switch { to, replayed_by } => Some((ExploredCharge { build: to, since }, replayed_by)),
+            ExploredEntry::Switch { to, replayed_by } => Some((ExploredCharge { build: Some(to), since }, replayed_by)),
             ExploredEntry::Neutral | ExploredEntry::Command => None,
         });
-        switch.unwrap_or((Self::FIRST_CHARGE, None))
+        let build = if self.begins_mixed { None } else { Some(OLD) };
+        switch.unwrap_or((ExploredCharge { build, since: 0 }, None))
     }
 
     pub(super) fn switch_count(&self) -> usize {
@@ -66,8 +71,21 @@ impl Log {
         (1..=last).filter(|index| self.entry(*index) == ExploredEntry::Command).map(|index| 1 << index).sum()
     }
 
-    /// Checks that no other build has run this entry, if it is a command.
+    /// Returns whether only neutral entries lie after `from`, through `last`.
+    pub(super) fn reaches(&self, from: u8, last: u8) -> bool {
+        (from + 1..=last).all(|index| self.entry(index) == ExploredEntry::Neutral)
+    }
+
+    /// Returns whether only neutral entries follow this one.
+    pub(super) fn is_complete(&self, applied: u8) -> bool {
+        self.reaches(applied, self.last())
+    }
+
+    /// Checks that no other build has run this entry, if it is a command and a build is in charge of it.
     pub(super) fn record_run(&mut self, index: u8, build: u8) -> Result<(), Violation> {
+        if self.switch_through(index).0.build.is_none() {
+            return Ok(());
+        }
         let (entry, run_by) = &mut self.entries[usize::from(index) - 1];
         let is_only = *entry != ExploredEntry::Command || *run_by.get_or_insert(build) == build;
         require(is_only, "one_build", "no command is run by two builds, except in an accepted replay")

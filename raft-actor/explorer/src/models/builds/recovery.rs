@@ -13,34 +13,59 @@ use crate::search::{Violation, Witnesses};
 const ROUNDS_MAX: usize = 12;
 
 impl Builds {
-    /// A switch was just committed. If all members crash now, any majority with the new build has to suffice.
+    /// Returns whether this member's disk has the state with which the build of the last switch through this entry takes charge.
+    fn has_state_of_switch(&self, member: usize, last: u8) -> bool {
+        let (charge, replayed_by) = self.log.switch_through(last);
+        let stored = self.members[member].stored().applied;
+        match replayed_by {
+            Some(replayer) => usize::from(replayer) == member || stored >= charge.since,
+            None if self.log.switch_through(charge.since.saturating_sub(1)).0.build.is_none() => true,
+            None => self.log.reaches(stored, charge.since.saturating_sub(1)),
+        }
+    }
+
+    /// A switch was just committed. If all members crash now, one member has to have its state, and any majority with that member has to
+    /// suffice. If a voter with the old build has served until then, any majority has to suffice.
     pub(super) fn check_switch(&self) -> Result<(), Violation> {
         let (charge, replayed_by) = self.log.switch_through(self.log.commit);
-        let may_be_absent = |member: &usize| self.members.len() > 2 && replayed_by != Some(*member as u8);
+        let has_state = |member: &usize| self.has_state_of_switch(*member, self.log.commit);
+        let owners = Vec::from_iter((0..self.members.len()).filter(has_state));
+        let is_needed = |member: usize| owners == [member] && (self.may_rest_on_one || replayed_by.is_some());
+        let may_be_absent = |member: &usize| self.members.len() > 2 && !is_needed(*member);
         for absent in (0..self.members.len()).filter(may_be_absent).map(Some).chain([None]) {
-            let serves = self.serves_after_restart(|member| (Some(member) != absent).then_some(charge.build))?;
+            let serves = self.serves_after_restart(|member| charge.build.filter(|_| Some(member) != absent))?;
             require(
                 serves,
                 "switch_has_state",
-                "after a switch, any majority has a stored state that the new build serves",
+                "after a switch, the new build serves on any majority, which in an outage may have to include one certain member",
             )?;
         }
         Ok(())
     }
 
-    /// No member runs. One node with the build in charge has to suffice, and after clean stops the other build alone.
+    /// No member runs. One node with the build in charge has to suffice, and after clean stops the other build alone. No standby can give
+    /// a database, so that node must have the state of the last switch, unless a snapshot has it.
     pub(super) fn check_outage(&self, witnesses: &Witnesses) -> Result<(), Violation> {
         let (charge, replayed_by) = self.log.switch_through(self.log.last());
-        let other = if charge.build == OLD { NEW } else { OLD };
-        for one in (0..self.members.len()).filter(|one| replayed_by.is_none_or(|member| usize::from(member) == *one)) {
-            let serves = self.serves_after_restart(|member| Some(if member == one { charge.build } else { other }))?;
+        let Some(in_charge) = charge.build else { return Ok(()) };
+        let other = if in_charge == OLD { NEW } else { OLD };
+        let before_switch = charge.since.saturating_sub(1);
+        let is_in_snapshot = self.members.iter().any(|member| self.log.reaches(member.snapshot.applied, before_switch));
+        let suffices = |one: &usize| match replayed_by {
+            Some(replayer) => usize::from(replayer) == *one,
+            None => !self.left.is_on_disk || is_in_snapshot || self.has_state_of_switch(*one, self.log.last()),
+        };
+        let sufficient = Vec::from_iter((0..self.members.len()).filter(suffices));
+        require(!sufficient.is_empty(), "recovers", "a member has the state of the last switch")?;
+        for one in sufficient {
+            let serves = self.serves_after_restart(|member| Some(if member == one { in_charge } else { other }))?;
             require(serves, "recovers", "the group serves again when one node has the build in charge")?;
         }
         let serves = self.serves_after_restart(|_| Some(other))?;
         if !serves {
             witnesses.add(super::NEEDS_OLD_BUILD);
         }
-        let may_need_operator = self.has_crashed || self.members.iter().any(|member| member.snapshot.has_old_variant);
+        let may_need_operator = self.has_crashed || self.members.iter().any(|member| member.stored().has_old_variant);
         require(
             serves || may_need_operator,
             "clean_stop",
@@ -72,6 +97,7 @@ impl Builds {
         self.left = BuildBounds {
             accepts_replay: self.left.accepts_replay,
             broken_rule: self.left.broken_rule,
+            is_on_disk: self.left.is_on_disk,
             ..BuildBounds::NONE
         };
         self.is_recovering = true;
@@ -97,7 +123,7 @@ impl Builds {
         self.apply(witnesses)?;
         let Some(leader) = self.leader.map(|leader| leader.member) else { return Ok(()) };
         let group = self.view(None);
-        let is_paused = group.plan(self.report(leader), self.log.last()) == ExploredPlan::Pause;
+        let is_paused = group.plan(self.report(leader), self.log.last(), false) == ExploredPlan::Pause;
         for to in 0..self.members.len() {
             let Some(standby) = self.members[to].standby else { continue };
             let needed =
