@@ -5,6 +5,9 @@
 # evicts the pod, so the PodDisruptionBudget has to agree too. It deletes only a standby, or a pod that is not ready anyway; see
 # may_delete. It waits while the new build has a halted member; see new_build_works. It can be interrupted and run again.
 #
+# With --together as its first argument, it replaces all pods at once, for a state that is too large to move within a pause. The service is
+# down meanwhile; see restart_together.
+#
 #   RAFTCTL_OPTIONS            options for raftctl inside the pods, if their variable RAFT_SECRET_FILE is not enough
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
 #   UPGRADE_TIMEOUT_SECONDS    when to give up; 3600 by default
@@ -124,6 +127,81 @@ replace() {
   may_delete "$@" && kubectl "$@" delete pod "$pod"
 }
 
+# Replaces the first outdated pod that may go.
+replace_next() {
+  deletion_times=$(kubectl "$@" get pods -l app=raft-kv -o jsonpath='{.items[*].metadata.deletionTimestamp}')
+  for pod in $(outdated_pods "$@"); do
+    if said=$(replace "$@" 2>&1); then
+      echo "$pod is being replaced"
+      break
+    fi
+    echo "$pod waits: $said"
+  done
+}
+
+# Prints the field $1 of the builds in the status that is in $own, if that is a number.
+number_in_status() {
+  echo "$own" | sed -n "s/.*\"$1\":\([0-9][0-9]*\).*/\1/p"
+}
+
+# Succeeds if the node in $pod stores its state within half of its stop timeout. Otherwise a stop may leave commands that only the old
+# build may run. A check that could not be made is a refusal.
+saves_in_time() {
+  own=$(kubectl "$@" exec "$pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status) || return 1
+  takes=$(number_in_status save_at_stop_ms)
+  may_take=$(number_in_status stop_timeout_ms)
+  if [ -z "$takes" ] || [ -z "$may_take" ]; then
+    echo "$pod does not say how long its stop takes. A program that allows mixed builds needs no --together"
+    return 1
+  fi
+  if [ $((2 * takes)) -gt "$may_take" ]; then
+    echo "$pod needs about $takes ms to store its state, and a stop may take $may_take ms. With the old image in the template, raise" \
+      "--stop-timeout to at least $((takes / 400 + 1))s and terminationGracePeriodSeconds above that, and run this script without --together"
+    return 1
+  fi
+}
+
+# Succeeds if the up-to-date pods cannot take the state over: one of them says so, or each of them has crashed and none is ready.
+new_build_fails() {
+  restarts=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.containerStatuses[?(@.name=="raft-kv")].restartCount}{"\n"}{end}') || return 1
+  [ "${ready:-0}" != 0 ] || [ "$(echo "$restarts" | grep -c ' [1-9]')" != "$replicas" ] || return 0
+  for new_pod in $(echo "$restarts" | sed 's/ .*//'); do
+    if kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null | grep '"has_failed_trial":true' >&2; then
+      return 0
+    fi
+  done
+  return 1
+}
+
+# Stops all outdated pods at once. Each node stores its state, and the new build continues from the state on its own disk.
+restart_together() {
+  old_pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}')
+  [ -n "$old_pods" ] || return 0
+  for pod in $old_pods; do
+    saves_in_time "$@" >&2 || { echo "no pod was stopped" >&2 && exit 1; }
+    case $own in *'"is_standby":true'*) ;; *) serving_pod=$pod ;; esac
+  done
+  old_template=$(kubectl "$@" get pod "${serving_pod:-$pod}" -o jsonpath='{.metadata.labels.controller-revision-hash}')
+  way_back=$(kubectl "$@" get controllerrevision "$old_template" -o jsonpath='{.revision}')
+  echo "all pods are being replaced together. The way back is: kubectl rollout undo statefulset raft-kv --to-revision=$way_back"
+  # The names are split into words on purpose.
+  kubectl "$@" delete pod $old_pods
+}
+
+# Starts the old build again, which finds its data as it has left them.
+go_back() {
+  kubectl "$@" rollout undo statefulset raft-kv --to-revision="$way_back"
+  kubectl "$@" delete pod -l "app=raft-kv,controller-revision-hash=$revision"
+  echo "the new build cannot take the state over, so the template is the old one again, and its pods start. Correct the build" >&2
+  exit 1
+}
+
+together=
+if [ "${1:-}" = --together ]; then
+  together=due
+  shift
+fi
+way_back=
 give_up_at=$(($(date +%s) + ${UPGRADE_TIMEOUT_SECONDS:-3600}))
 updated_before=
 while :; do
@@ -135,17 +213,19 @@ END
   kubectl "$@" get poddisruptionbudget raft-kv >/dev/null
   if [ "$generation" = "$observed" ]; then
     updated_before=${updated_before:-${updated:-0}}
+    if [ -n "$way_back" ] && new_build_fails "$@"; then
+      go_back "$@"
+    fi
     if [ "${updated:-0}" = "$replicas" ] && [ "${ready:-0}" = "$replicas" ]; then
       finish
     fi
-    deletion_times=$(kubectl "$@" get pods -l app=raft-kv -o jsonpath='{.items[*].metadata.deletionTimestamp}')
-    for pod in $(outdated_pods "$@"); do
-      if said=$(replace "$@" 2>&1); then
-        echo "$pod is being replaced"
-        break
-      fi
-      echo "$pod waits: $said"
-    done
+    case $together in
+      '') replace_next "$@" ;;
+      due)
+        restart_together "$@"
+        together=begun
+        ;;
+    esac
   fi
   if [ "$(date +%s)" -ge "$give_up_at" ]; then
     echo "giving up: ${updated:-0} of $replicas pods are up to date, and ${ready:-0} are ready. See kubectl logs of the others" >&2

@@ -153,7 +153,7 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 /// A leader whose disk is nearly full still takes the commands under [`frees_space`](StateMachine::frees_space), and
 /// those of timers and outboxes.
 ///
-/// [COMPATIBILITY](crate::manual::guide::compatibility) shows how a running cluster gains a command, a timer or an
+/// [MIXED_BUILDS](crate::manual::guide::mixed_builds) shows how a running cluster gains a command, a timer or an
 /// outbox. It also says what to keep as it is while a log contains alarms of version 0.1.1, which name no field.
 #[macro_export]
 macro_rules! replicated_actor {

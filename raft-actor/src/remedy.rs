@@ -33,6 +33,8 @@ pub enum Remedy {
     AcceptLoss,
     /// Set the option that a rollout with [one build at a time](crate::HostBuilder::one_build_at_a_time) waits for.
     SteerRollout,
+    /// See [`HostBuilder::allow_mixed_builds`](crate::HostBuilder::allow_mixed_builds).
+    AllowMixedBuilds,
     /// See [`HostBuilder::set_date_back`](crate::HostBuilder::set_date_back).
     SetDateBack,
 }

@@ -101,7 +101,7 @@ async fn show_quota(limiter: ActorRef<lobby::ToLimiter>, player: Path<String>) -
 
 #[actix_web::main]
 async fn main() -> Result<(), BoxError> {
-    let lobby = Server::new("lobby", |_| Ok(Lobby::default())).one_build_at_a_time();
+    let lobby = Server::new("lobby", |_| Ok(Lobby::default()));
     let node = lobby.embed(NodeOptions::parse(), "/admin").await?;
     node.serve(|node| node.app().service(open_table).service(show_table).service(show_quota)).await?;
     Ok(())

@@ -113,6 +113,7 @@ pub(super) struct Builds {
     pub(super) unprotected: Option<String>,
     pub(super) single_serving_voter: Option<u64>,
     pub(super) not_ready: Option<String>,
+    pub(super) too_large: Option<String>,
     pub(super) snapshot_ms: u64,
     pub(super) stop_timeout_ms: u64,
 }

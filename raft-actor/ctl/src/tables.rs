@@ -217,6 +217,8 @@ fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
         |reason: &String| [&builds.waits_for, &builds.unprotected].iter().any(|row| row.as_ref() == Some(reason));
     let not_ready = builds.not_ready.clone().filter(|reason| !is_shown(reason));
     rows.extend(not_ready.map(|reason| ("not ready", reason)));
+    // During a rollout, the leader's text has the same advice.
+    rows.extend(builds.too_large.clone().filter(|_| builds.waits_for.is_none()).map(|ways| ("next release", ways)));
     let Builds { snapshot_ms, stop_timeout_ms, .. } = builds;
     rows.push(("stop", format!("a snapshot takes about {snapshot_ms} of the {stop_timeout_ms} ms that it may take")));
     rows

@@ -20,8 +20,9 @@ pub(crate) fn options_for(remedy: Option<Remedy>) -> &'static str {
         Some(Remedy::SetDateBack) => ". The option is --set-date-back, with the output of date +%s",
         Some(Remedy::LiftVersionLimit) => ". Check that no node runs with --commands-version",
         Some(Remedy::SteerRollout) => {
-            ". Where a rollout needs an option, that is --accept-replay, --switch-pause-max or --hand-over"
+            ". Where a rollout needs an option, that is --accept-replay, --switch-pause-max, --allow-mixed-builds or --hand-over"
         }
+        Some(Remedy::AllowMixedBuilds) => ". The option is --allow-mixed-builds",
         _ => "",
     }
 }

@@ -13,6 +13,7 @@ use raft_actor_core::NodeId;
 
 use super::charge::{BuildId, Release, name_of};
 use super::plan::{Group, Member};
+use super::report::Report;
 
 const SECTION: &str = "docs/operate/DEPLOYING.md#if-no-build-is-in-charge";
 /// Maximum number of members for which a warning has advice.
@@ -52,10 +53,29 @@ impl Obstacle {
         let executable = common.describe();
         match self {
             Self::Silent => format!("start it with {executable}, or remove it"),
-            Self::OtherBuild => format!("restart it with a copy of {executable}"),
+            Self::OtherBuild => format!(
+                "restart it with a copy of {executable}, which must have the same rules. That first start needs the option allow_mixed_builds"
+            ),
             Self::AllowsMixedBuilds => "restart it without that option, or give the option to all nodes".to_owned(),
             Self::HoldsSwitch => "restart it without that option".to_owned(),
         }
+    }
+}
+
+impl Group<'_> {
+    fn obstacles(&self, own: &Report) -> impl Iterator<Item = Obstacle> {
+        let release = Release::of(&own.build, self.builds());
+        self.members.iter().filter_map(move |member| Obstacle::of(member, &release))
+    }
+
+    /// Returns whether all members answer, run the build of this `own` report, and want it in charge.
+    pub(crate) fn is_uniform(&self, own: &Report) -> bool {
+        self.obstacles(own).next().is_none()
+    }
+
+    /// Returns whether that may be so once the missing reports have come.
+    pub(crate) fn may_be_uniform(&self, own: &Report) -> bool {
+        self.obstacles(own).all(|obstacle| obstacle == Obstacle::Silent)
     }
 }
 

@@ -1,10 +1,13 @@
-//! What a leader tells the operator if no stored state has all commands, and the values that messages name for `accept_replay`.
+//! What the operator is told if no stored state has all commands, or if the state is too large for a pause. This file also has the values
+//! that messages name for `accept_replay`.
 //!
 //! An operator replaces the value of that option. So each message names the whole value: its own name first, and then those that are set.
 
+use std::time::Duration;
+
 use raft_actor_core::{LogIndex, NodeId};
 
-use super::plan::{Group, Member};
+use super::plan::{Group, Member, Plan};
 use super::report::{Duty, StandbyReport};
 
 const PAGE: &str = "docs/operate/DEPLOYING.md";
@@ -25,13 +28,13 @@ fn runs_build_in_charge(group: &Group<'_>, id: NodeId) -> bool {
 }
 
 /// Names the ways on if entries follow the `newest` stored state. `standbys`: those that could run their commands.
-pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[&StandbyReport]) -> String {
+pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[&StandbyReport]) -> Plan {
     let name = group.charge.name();
     let value = whole_value(&name, standbys.iter().filter_map(|standby| standby.accept_value.as_deref()));
     let loss = match standbys.iter().find_map(|standby| standby.dropped.as_ref()) {
         Some(fields) => format!(
-            ". The new build also lacks {fields}, and that value deletes the stored values for good. If a field was only moved or \
-             renamed, keep its stored name first"
+            " The new build also lacks {fields}, and the option below deletes the stored values for good. If a field was only moved or \
+             renamed, keep its stored name first."
         ),
         None => String::new(),
     };
@@ -43,12 +46,12 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
     if newest < group.charge.since
         && let Some(halted) = group.members.iter().find(has_halted)
     {
-        return format!(
+        let advice = format!(
             "build {name} is in charge, but has halted on node {} before it has stored a state, and would halt there again. The log of \
-             that node has the cause. Start a corrected build on all nodes, with the option accept_replay set to {value}; see \
-             {PAGE}#after-a-crash-of-all-nodes{loss}",
+             that node has the cause; see {PAGE}#after-a-crash-of-all-nodes.{loss} Start a corrected build on all nodes, with",
             halted.id
         );
+        return Plan::AskForReplay { advice, value };
     }
     let has_last_state = |(_, standby): &(_, &StandbyReport)| standby.reached.next() == group.charge.since;
     let mut other_builds = group.standbys().filter(|(id, _)| !runs_build_in_charge(group, *id));
@@ -56,9 +59,9 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
         && standby.is_on_disk
         && newest < group.charge.since
     {
-        return format!(
+        return Plan::Wait(format!(
             "build {name} is in charge, but has no state. Start it on node {id}, whose database has all commands of the earlier build"
-        );
+        ));
     }
     let first_step = match group.members.iter().find(|member| member.report.is_none()) {
         Some(absent) => {
@@ -75,16 +78,29 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
         } else {
             "Restore a backup, or let"
         };
-        return format!(
-            "{first_step}build {name} is in charge, but no node that answers has the last state of the earlier build. {safe_way} build \
-             {name} run the commands after entry {newest}, which may change results that clients have seen: start the members with the \
-             option accept_replay set to {value}; see {PAGE}#after-a-crash-of-all-nodes{loss}"
+        let advice = format!(
+            "{first_step}build {name} is in charge, but no node that answers has the last state of the earlier build; see \
+             {PAGE}#after-a-crash-of-all-nodes.{loss} {safe_way} build {name} run the commands after entry {newest}, which may change \
+             results that clients have seen: start it on all nodes with"
         );
+        return Plan::AskForReplay { advice, value };
     }
+    let advice = format!(
+        "{first_step}no member with the build in charge, {name}, serves, and only that executable knows the results of the commands after \
+         its last stored state at entry {newest}. Start it again on one node that has its data, and stop it with Ctrl-C or SIGTERM when it \
+         is ready; see {PAGE}#after-a-crash-of-all-nodes.{loss} Or let the new build run these commands again, which may change results \
+         that clients have seen: start it on all nodes with"
+    );
+    Plan::AskForReplay { advice, value }
+}
+
+/// Names the three ways on for a state that takes this long to move. `pause_max`: the present limit of a pause.
+pub(super) fn advise_on_large_state(takes: Duration, pause_max: Duration) -> String {
     format!(
-        "{first_step}no member with the build in charge, {name}, serves, and entries follow its last stored state at entry {newest}. Only \
-         that build knows their results. Start it again on one node that has its data, and replace it by a graceful stop when it is ready. Or let the new build run \
-         their commands, which may change results that clients have seen: start the members with the option accept_replay set \
-         to {value}; see {PAGE}#after-a-crash-of-all-nodes{loss}"
+        "moving the state takes about {takes:.1?}, so the switch would pause writes for too long. There are three ways to release. Raise \
+         the new build's option switch_pause_max from {pause_max:?} to {}s, and give your calls such a timeout. Or stop all nodes with \
+         SIGTERM, and then start the new build on all of them. Or restart the build in charge with the option allow_mixed_builds, and give \
+         each changed rule a version; see {PAGE}#a-large-state",
+        takes.as_secs() * 2 + 2
     )
 }

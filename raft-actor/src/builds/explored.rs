@@ -177,7 +177,7 @@ impl ExploredGroup {
     /// Decides for a leader whose log ends at `last`, and that has waited long enough for all reports.
     pub fn plan(&self, leader: ExploredReport, last: u8, states_agree: bool) -> ExploredPlan {
         match self.real().plan(&leader.real(&self.charge), index(last), true, states_agree) {
-            Plan::Nothing | Plan::Wait(_) | Plan::AskForOption(_) => ExploredPlan::Wait,
+            Plan::Nothing | Plan::Wait(_) | Plan::AskForOption(_) | Plan::AskForReplay { .. } => ExploredPlan::Wait,
             Plan::Pause(_) => ExploredPlan::Pause,
             Plan::Append(switch) => ExploredPlan::Append(ExploredEntry::Switch {
                 to: (0..=u8::MAX).find(|build| switch.to.contains((*build).into())).expect("a release has a build"),

@@ -9,7 +9,7 @@
 //! | `adoption` | what keeps the first build from taking charge, and when a new group takes no command |
 //! | `report` | what the members tell each other |
 //! | `plan` | when a leader pauses the writes, and when it appends a switch |
-//! | `advice` | the ways on if no stored state has all commands |
+//! | `advice` | the ways on if no stored state has all commands, or if the state is too large |
 //! | `standby` | which snapshot a standby needs, what its trial says, and whether it is ready |
 //! | `migration` | when a standby that has migrated the state counts for a switch |
 //! | `stop` | when a member may stop, so that the last state that is stored has all commands |

@@ -54,6 +54,11 @@ pub(crate) enum Plan {
     Wait(String),
     /// Like `Wait`, and the text names an option that the operator can set.
     AskForOption(String),
+    /// Like `Wait`. The text goes on with the option `accept_replay` and this value, as the program spells them.
+    AskForReplay {
+        advice: String,
+        value: String,
+    },
     /// Hold the commands, so that the standbys can get a state that has all of them. Give up after this many milliseconds.
     Pause(u32),
     Append(Switch),
@@ -299,11 +304,7 @@ impl<'a> Group<'a> {
         };
         match fit.iter().find(may_replay) {
             Some((id, ..)) => Plan::Append(Switch { replayed_by: Some(*id), ..Switch::to(target) }),
-            None => Plan::AskForOption(advise_on_replay(
-                self,
-                stored,
-                &Vec::from_iter(fit.iter().map(|(.., standby)| *standby)),
-            )),
+            None => advise_on_replay(self, stored, &Vec::from_iter(fit.iter().map(|(.., standby)| *standby))),
         }
     }
 }

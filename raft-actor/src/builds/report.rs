@@ -2,6 +2,8 @@
 //!
 //! A report has all that its sender knows, and is repeated while it matters. So a lost or late one only delays a step.
 
+use std::time::Duration;
+
 use raft_actor_core::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +26,9 @@ pub(crate) struct Report {
     pub(crate) charge: Charge,
     /// The end of the snapshot that it can give to others.
     pub(crate) snapshot: LogIndex,
+    /// About how long it takes to write a snapshot. Zero if it does not know.
+    #[serde(default, skip_serializing_if = "Duration::is_zero")]
+    pub(crate) save_time: Duration,
     /// The later snapshots that it can give, which their writers could not read back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unverified: Vec<Unverified>,
@@ -114,6 +119,11 @@ pub(crate) struct LeaderReport {
 }
 
 impl StandbyReport {
+    /// Returns whether its build is new, and has failed its trial for another reason than time.
+    pub(crate) fn cannot_take_state(&self) -> bool {
+        matches!(self.trial, Trial::Failed(_)) && !self.is_left_behind
+    }
+
     /// Returns whether its trial has failed, and an option would let it pass.
     pub(crate) fn asks_for_option(&self) -> bool {
         self.awaits_acceptance || matches!(self.trial, Trial::TooSlow(_))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 
+use super::advice::advise_on_large_state;
 use super::migration::MigrationFailure;
 use super::plan::Group;
 use super::report::{Report, StandbyReport, Trial};
@@ -75,6 +76,23 @@ pub(crate) struct TrialRules {
 }
 
 impl TrialRules {
+    /// The rest of the pause is a margin, because a switch that is abandoned again and again would leave one member to serve.
+    fn fits(&self, transfer_time: Duration) -> bool {
+        transfer_time <= self.pause_max * 3 / 4
+    }
+
+    /// Returns about how long a state takes to move, if the leader's `save_time` alone is longer than the pause. A trial would then copy
+    /// the state only to learn that.
+    pub(crate) fn hopeless_time(&self, save_time: Duration) -> Option<Duration> {
+        if save_time > self.pause_max { Some(estimate_transfer(save_time)) } else { None }
+    }
+
+    /// Returns the warning before a release, if a state with this `save_time` would probably fail its trial.
+    pub(crate) fn warn_of_large_state(&self, save_time: Duration) -> Option<String> {
+        let takes = estimate_transfer(save_time);
+        if self.fits(takes) { None } else { Some(advise_on_large_state(takes, self.pause_max)) }
+    }
+
     /// Returns the names of some fields whose values the standby would drop, unless the operator has accepted that.
     pub(crate) fn refused_loss(&self, progress: &StandbyProgress) -> Option<String> {
         let LoadOutcome::Loaded { dropped } = &progress.load else { return None };
@@ -136,16 +154,15 @@ impl TrialRules {
             // The state has moved between these two builds before.
             None if progress.is_left_behind => Trial::Passed,
             None => Trial::Untimed,
-            // The rest is a margin, because a switch that is abandoned again and again would leave one member to serve.
-            Some(took) if took <= self.pause_max * 3 / 4 => Trial::Passed,
-            Some(took) => Trial::TooSlow(format!(
-                "moving the state took {took:.1?}, so the switch would pause writes for too long. To accept that, raise the option \
-                 switch_pause_max from {:?} to {}s, and give your calls such a timeout",
-                self.pause_max,
-                took.as_secs() * 2 + 2
-            )),
+            Some(took) if self.fits(took) => Trial::Passed,
+            Some(took) => Trial::TooSlow(advise_on_large_state(took, self.pause_max)),
         }
     }
+}
+
+/// A save reads its snapshot back, so the transfer and the load take about half as long again.
+fn estimate_transfer(save_time: Duration) -> Duration {
+    save_time.saturating_add(save_time / 2)
 }
 
 fn list_names(names: &BTreeSet<String>) -> String {

@@ -31,6 +31,10 @@ pub struct BuildStatus {
     pub single_serving_voter: Option<NodeId>,
     /// Why a rollout must not go on after this standby, or why a new cluster takes no command. `/health/ready` fails meanwhile.
     pub not_ready: Option<String>,
+    /// Whether this node is a standby whose new build cannot take the state over, however long the pause may be.
+    pub has_failed_trial: bool,
+    /// The ways to release, if the state probably cannot move within this node's [pause](crate::HostBuilder::switch_pause_max).
+    pub too_large: Option<String>,
     /// About how long this node takes to store its state. It has to do that when it stops.
     #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]
     pub snapshot_time: Duration,

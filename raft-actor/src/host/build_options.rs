@@ -1,5 +1,6 @@
 //! The options for [one build at a time](crate::builds), and what a member's start makes of them.
 
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use crate::state_machine::schema::{OwnSchema, PAGE};
 const SWITCH_PAUSE_MAX: Duration = Duration::from_secs(4);
 /// Less than the ten seconds after which Docker kills a container.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);
+const MIXED_BUILDS_VARIABLE: &str = "RAFT_ALLOW_MIXED_BUILDS";
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct BuildOptions {
@@ -32,6 +34,8 @@ pub(crate) struct BuildOptions {
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
+    /// See [`name_replay_option`](crate::internal::name_replay_option).
+    pub(crate) replay_option: Option<&'static str>,
     /// Whether `snapshot_every` comes from the user, and is not the default of a command line. `None` if it was not set.
     pub(crate) is_snapshot_interval_chosen: Option<bool>,
 }
@@ -69,6 +73,9 @@ impl HostBuilder {
     /// Lets members with different builds run commands, so that a release moves no state. **You must then give each changed rule a
     /// [version](crate::StateMachine::version).** It overrides [`one_build_at_a_time`](Self::one_build_at_a_time). If a build is in
     /// charge, the option takes effect when all members run that build with it.
+    ///
+    /// Adding this call gives another executable. So the environment variable `RAFT_ALLOW_MIXED_BUILDS=true` has the same effect, for
+    /// the build in charge of a program without a command line.
     pub fn allow_mixed_builds(mut self) -> Self {
         self.member.builds.allows_mixed_builds = true;
         self
@@ -102,8 +109,8 @@ impl HostBuilder {
         self.pause_jobs()
     }
 
-    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s. In a
-    /// service, use `--stop-timeout`.
+    /// Sets how long a shutdown may take to store the state for the next build, while one build is in charge. Default: 9 s, or four times
+    /// as long as [a snapshot takes](crate::handle::BuildStatus::snapshot_time) if that is more. In a service, use `--stop-timeout`.
     pub fn stop_timeout(mut self, timeout: Duration) -> Self {
         self.member.builds.stop_timeout = Some(timeout);
         self
@@ -115,6 +122,23 @@ impl BuildOptions {
     pub(super) fn is_wanted(&self) -> bool {
         let is_default = !self.ends_with_process && !self.runs_only_library;
         (self.is_asked_for || is_default) && !self.allows_mixed_builds
+    }
+
+    /// Adds what the environment variable for mixed builds says.
+    pub(super) fn read_environment(&mut self) -> Result<(), StartError> {
+        self.read_variable(std::env::var_os(MIXED_BUILDS_VARIABLE))
+    }
+
+    fn read_variable(&mut self, value: Option<OsString>) -> Result<(), StartError> {
+        match value.unwrap_or_default().to_string_lossy().trim() {
+            "true" | "1" => self.allows_mixed_builds = true,
+            "false" | "0" | "" => {}
+            other => {
+                let what = format!("the variable {MIXED_BUILDS_VARIABLE} is {other:?}; set it to true or false");
+                return Err(StartError::Settings { what });
+            }
+        }
+        Ok(())
     }
 
     /// Returns the options of one of several groups, on a `host` with these options.
@@ -238,7 +262,9 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         },
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,
+        replay_option: options.replay_option,
         stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
+        is_stop_timeout_default: options.stop_timeout.is_none(),
         takes_quiet_snapshots: options.is_wanted() && !has_chosen_snapshot_interval(config),
         charge: found.charge,
         standby: found.standby,
@@ -248,6 +274,18 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn variable_allows_mixed_builds_or_is_refused() {
+        let is_wanted = |value: &str| {
+            let mut options = BuildOptions::default();
+            options.read_variable(Some(value.into())).map(|()| options.is_wanted()).ok()
+        };
+        assert_eq!(
+            ["true", "1", "false", "", "yes"].map(is_wanted),
+            [Some(false), Some(false), Some(true), Some(true), None]
+        );
+    }
 
     #[test]
     fn unreadable_executable_is_refused_with_advice_on_its_mode() {

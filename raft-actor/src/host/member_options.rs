@@ -15,6 +15,7 @@ use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
 use crate::revision;
 use crate::state_machine::KeyLimits;
+use crate::state_machine::guard::is_for_development;
 use crate::state_machine::supervision::PanicOutput;
 use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
@@ -203,7 +204,7 @@ impl MemberOptions {
             is_supervised: self.is_supervised,
             passes_panics_to_hook: self.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone(),
-            accepts_any_replay: self.accepts_any_replay,
+            accepts_any_replay: self.accepts_any_replay || is_for_development(self.accepts_replay_of.as_deref()),
             dates: self.dates,
             failing_handlers: self.failing_handlers.clone(),
             command_comparison_time: self.command_comparison_time.unwrap_or_default(),

@@ -211,7 +211,8 @@ impl LoadedGroup<'_> {
         Ok(self)
     }
 
-    /// Opens the apply notes and the guard's record, and examines which stored values the load has dropped.
+    /// Opens the apply notes and the guard's record, and examines which stored values the load has dropped. Refuses a second
+    /// executable before the first switch.
     pub(super) async fn open_records(mut self) -> Result<Self, GroupError> {
         let home = self.opening.home().clone();
         if home.is_memory() {
@@ -219,10 +220,17 @@ impl LoadedGroup<'_> {
         }
         let group = self.opening.group;
         let actors = self.opening.traits.actors.clone();
+        let config = &self.opening.config;
+        let is_unprotected =
+            config.builds.is_wanted() && !config.accepts_any_replay && self.progress.sessions.charge.release.is_none();
+        let executable = self.opening.executable();
         let mut past = self.past;
         let open = move |opened: &mut OpenedGroup| {
-            past.notes = home.apply_notes(group, opened.recovered.log.last());
             let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);
+            if is_unprotected && let Some(earlier) = record.summary().other_build_before_switch(executable) {
+                return Err(StartError::SecondExecutable { earlier: earlier.to_string() });
+            }
+            past.notes = home.apply_notes(group, opened.recovered.log.last());
             actors.iter().for_each(|actors| record.note_actors(actors));
             if let Some(snapshot) = opened.snapshots.newest()
                 && let Some(unread) = opened.machine.unread()

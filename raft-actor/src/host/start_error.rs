@@ -145,6 +145,18 @@ pub enum StartError {
         /// Path of the file with the evidence.
         path: std::path::PathBuf,
     },
+    /// Another executable has used the data directory, and no [build is in charge](crate::HostBuilder::one_build_at_a_time) yet.
+    #[error(
+        "build {earlier} has run the commands in this data directory, and no build is in charge yet, so a changed rule would split the \
+         state. Start build {earlier} again, and replace it when raftctl status names a build in charge; see \
+         docs/operate/DEPLOYING.md#if-no-build-is-in-charge. If this executable changes no rule without a version, you can instead start \
+         it once with the option allow_mixed_builds"
+    )]
+    #[non_exhaustive]
+    SecondExecutable {
+        /// The name of that executable.
+        earlier: String,
+    },
     /// The transport cannot listen.
     #[error("cannot listen on {address}: {source}")]
     Transport {
@@ -169,6 +181,7 @@ impl StartError {
         match self {
             Self::Log(error) => error.remedy(),
             Self::AlreadyFounded { .. } => Some(Remedy::DoNotFound),
+            Self::SecondExecutable { .. } => Some(Remedy::AllowMixedBuilds),
             Self::Snapshot(SnapshotError::Damaged { .. })
             | Self::NotAPeer { .. }
             | Self::SnapshotMissing { .. }

@@ -4,7 +4,9 @@
 mod options;
 mod values;
 
-pub use options::{accept_any_replay, found_alone_unless_founded, mark_snapshot_every_as_default, watch_file};
+pub use options::{
+    accept_any_replay, found_alone_unless_founded, mark_snapshot_every_as_default, name_replay_option, watch_file,
+};
 pub use values::{
     check_written, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most, nest, nested,
 };

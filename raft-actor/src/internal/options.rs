@@ -11,6 +11,13 @@ pub fn accept_any_replay(mut host: HostBuilder) -> HostBuilder {
     host
 }
 
+/// Tells the host how the program's command line spells [`accept_replay`](HostBuilder::accept_replay), so that the refusal after a crash
+/// ends with words that the user can copy.
+pub fn name_replay_option(mut host: HostBuilder, option: &'static str) -> HostBuilder {
+    host.member.builds.replay_option = Some(option);
+    host
+}
+
 /// Marks the present value of [`snapshot_every`](HostBuilder::snapshot_every) as the default of a command line. The user has not chosen
 /// it, so it does not turn off the snapshots of a quiet node.
 pub fn mark_snapshot_every_as_default(mut host: HostBuilder) -> HostBuilder {

@@ -46,6 +46,7 @@ pub mod guide {
     page!(entities, "guide/ENTITIES.md");
     page!(from_postgres, "guide/FROM_POSTGRES.md");
     page!(groups, "guide/GROUPS.md");
+    page!(mixed_builds, "guide/MIXED_BUILDS.md");
     page!(outside, "guide/OUTSIDE.md");
     page!(reads, "guide/READS.md");
     page!(services, "guide/SERVICES.md");

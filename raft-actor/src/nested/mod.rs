@@ -59,7 +59,7 @@
 //!
 //! # Adding an actor with a version
 //! Unless the program runs one build at a time, a new actor needs a
-//! [version](crate::manual::guide::compatibility#adding-a-command):
+//! [version](crate::manual::guide::mixed_builds#adding-a-command):
 //!
 //! ```text
 //! -#[replicated]

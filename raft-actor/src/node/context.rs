@@ -108,6 +108,8 @@ pub(super) enum Order {
     Advise(Box<Fault>),
     /// Let the other parts see this.
     SetBuildCondition(Box<BuildCondition>),
+    /// Let the members compare their states.
+    CheckState,
     /// Compare this leader's clock with those of the voters.
     CompareClocks,
     /// Let the other parts see the result of that.

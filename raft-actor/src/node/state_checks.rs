@@ -121,6 +121,11 @@ impl StateChecks {
         }
     }
 
+    /// Begins a check for which no caller waits.
+    pub(in crate::node) fn begin_soon(&mut self, cx: &PartContext<'_>, queue: &ClientQueue) {
+        self.request(cx, queue, cx.now.after(HostBudget::HOLD_MAX));
+    }
+
     /// Writes the entry of a check, as soon as the host's budget allows it.
     fn request(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, until: Time) {
         let until = self.wanted.take().map_or(until, |(_, earlier)| earlier.max(until));
@@ -294,6 +299,9 @@ impl StateChecks {
                 && let Some(own) = &self.own
             {
                 own.note_agreement(check.index);
+                if result.agree {
+                    own.note_unanimous(check.index);
+                }
             }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));

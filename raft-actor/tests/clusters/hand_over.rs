@@ -1,5 +1,7 @@
 //! How the state passes to the next build after a crash or a stop, and what callers see meanwhile.
 
+mod first_switch;
+mod large_states;
 mod probed;
 mod quiet_snapshots;
 mod views;
@@ -76,7 +78,7 @@ impl Site {
     }
 
     fn host(&self, id: u64, executable: u64) -> HostBuilder {
-        self.plain_host(id).executable(executable).one_build_at_a_time()
+        self.plain_host(id).executable(executable)
     }
 
     /// Starts all voters with the old build, and lets that take charge.

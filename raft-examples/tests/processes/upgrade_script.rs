@@ -110,3 +110,29 @@ fn latest_is_up_to_date_only_if_all_pods_were_replaced() {
         assert!(succeeds(image, 3), "{image}");
     }
 }
+
+/// Runs the script with `--together`, where the old pods need this long to store their state. The `next` round begins with these commands.
+/// Returns whether it has succeeded, and what it has done to the pods.
+fn run_together(save_ms: &str, pods: Pods, next: &str) -> (bool, String) {
+    let status = format!(r#"{{"builds":{{"save_at_stop_ms":{save_ms},"stop_timeout_ms":8500}}}}"#);
+    let prelude = format!("set -- --together; OLD_STATUS='{status}' UPGRADE_TIMEOUT_SECONDS=60; sleep() {{ {next}; }}");
+    let output = run_script(pods, &prelude);
+    (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+#[test]
+fn pods_stop_together_only_if_each_stores_its_state_in_time() {
+    assert_eq!(run_together("4250", ENTITIES, "UPDATED=3"), (true, "deleted raft-kv-0 raft-kv-1".to_owned()));
+    for save_ms in ["4251", "null"] {
+        assert_eq!(run_together(save_ms, ENTITIES, "UPDATED=3"), (false, String::new()), "{save_ms}");
+    }
+}
+
+#[test]
+fn old_build_starts_again_if_the_new_one_cannot_take_the_state() {
+    let way_back =
+        "deleted raft-kv-0 raft-kv-1\nundone --to-revision=7\ndeleted -l app=raft-kv,controller-revision-hash=new";
+    let failed = Pods { status: r#"{"builds":{"has_failed_trial":true}}"#, ..ENTITIES };
+    assert_eq!(run_together("20", failed, "UPDATED=3"), (false, way_back.to_owned()));
+    assert_eq!(run_together("20", ENTITIES, "UPDATED=3 READY= RESTARTS=1"), (false, way_back.to_owned()));
+}

@@ -12,7 +12,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[actix_web::main]
 async fn main() -> Result<(), BoxError> {
     let node = Server::new("auction", |_| Ok(auction::Auction::default()))
-        .one_build_at_a_time()
         .embed(NodeOptions::parse(), "/admin")
         .await?;
     Ok(node.serve(|node| node.app().configure(routes::configure)).await?)

@@ -18,7 +18,6 @@ async fn send_invoice(job: Delivery<String>) -> Result<(), Retry> {
 #[actix_web::main]
 async fn main() -> Result<(), BoxError> {
     let node = Server::new("auction", |_| Ok(auction::Auction::default()))
-        .one_build_at_a_time()
         .task(|node| node.raft().deliver_to(DeliveryOptions::default(), send_invoice))
         .embed(NodeOptions::parse(), "/admin")
         .await?;

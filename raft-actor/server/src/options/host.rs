@@ -98,7 +98,7 @@ impl HostOptions {
     pub(crate) fn apply_to(&self, host: HostBuilder, context: HostContext) -> HostBuilder {
         let mut host = self
             .snapshots
-            .apply_to(host)
+            .apply_to(raft_actor::internal::name_replay_option(host, "--accept-replay"))
             .key_lifetime(self.key_ttl)
             .key_bytes_max(u64::from(self.key_memory_mib) << 20)
             .stop_grace(stop_grace(self.stop_timeout, context.runs_one_build))

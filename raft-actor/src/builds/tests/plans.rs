@@ -20,10 +20,12 @@ fn switch_to(executable: u64) -> Plan {
 
 #[track_caller]
 fn assert_waits(plan: Plan, text: &str) {
-    assert!(
-        matches!(&plan, Plan::Wait(reason) | Plan::AskForOption(reason) if reason.contains(text)),
-        "{plan:?} does not wait with {text:?}"
-    );
+    let reason = match &plan {
+        Plan::Wait(reason) | Plan::AskForOption(reason) => reason.clone(),
+        Plan::AskForReplay { advice, value } => format!("{advice} accept_replay set to {value};"),
+        Plan::Nothing | Plan::Pause(_) | Plan::Append(_) => String::new(),
+    };
+    assert!(reason.contains(text), "{plan:?} does not wait with {text:?}");
 }
 
 fn with_trial(trial: Trial, reached: u64) -> Report {

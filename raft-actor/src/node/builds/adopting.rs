@@ -69,7 +69,7 @@ impl Adopting {
         if is_founding {
             self.founders.learn(group, |member| executables.of(member));
             refusal = self.founders.refusal();
-            let must_wait = refusal.is_some() || self.awaits_founder(cx, group);
+            let must_wait = refusal.is_some() || self.awaits_first_switch(cx, group, own);
             if must_wait && cx.raft.leader().is_some() {
                 adoption.not_ready = Some(COMPARES_BUILDS.to_owned());
             }
@@ -99,11 +99,12 @@ impl Adopting {
         cx.now.since(since) >= WARN_AFTER_MIN.max(cx.raft.settings().election_timeout_min() * WARN_AFTER_TIMEOUTS)
     }
 
-    /// A founder of which nothing is known delays the first command as long as it delays the [version](crate::node::versions). After
-    /// that, the majority serves without it.
-    fn awaits_founder(&self, cx: &PartContext<'_>, group: &Group<'_>) -> bool {
+    /// The first command waits for the first switch, which then needs no check, or at least until the build of each founder is known. A
+    /// slow founder delays it as long as it delays the [version](crate::node::versions). After that, the majority serves without it.
+    fn awaits_first_switch(&self, cx: &PartContext<'_>, group: &Group<'_>, own: &Report) -> bool {
         let wait_max = cx.raft.settings().election_timeout_min() / 2;
-        !self.founders.are_all_known(group) && cx.now.since(self.leader_changed_at) < wait_max
+        let is_worth_waiting = group.may_be_uniform(own) || !self.founders.are_all_known(group);
+        is_worth_waiting && cx.now.since(self.leader_changed_at) < wait_max
     }
 
     fn log(&mut self, cx: &PartContext<'_>, warning: &str) {

@@ -36,6 +36,8 @@ pub(super) struct Fetching {
     pause: Option<(LogIndex, Time)>,
     /// How long the last trial took, and when it ended.
     measured: Option<(Duration, Time)>,
+    /// About how long a trial would take, if the leader's last snapshot shows that it would fail.
+    hopeless: Option<Duration>,
     /// How many times the duration of that trial the member rests before the next one.
     rests: u32,
     /// The callers that wait for a snapshot, with the entry that it has to cover and their deadlines.
@@ -84,7 +86,7 @@ impl Builds {
 
 impl Fetching {
     pub(super) fn trial_time(&self) -> Option<Duration> {
-        self.measured.map(|(took, _)| took)
+        self.hopeless.or(self.measured.map(|(took, _)| took))
     }
 
     /// Ends the trial if its snapshot is loaded.
@@ -139,6 +141,13 @@ impl Fetching {
         // A snapshot that ends before this entry is of no use.
         let useful_from = if let Some(progress) = cx.service().standby_progress() {
             let for_switch = needed_for_switch(cx, setup, group, progress, leader);
+            // A trial that has passed or begun says more than the leader's time, which a busy moment may have raised.
+            let has_own_time = self.trial.is_some() || setup.trial.judge(progress, self.trial_time()) == Trial::Passed;
+            if let Some(leader) = serving
+                && !has_own_time
+            {
+                self.hopeless = setup.trial.hopeless_time(leader.report.save_time);
+            }
             let verdict = setup.trial.judge(progress, self.trial_time());
             self.watch_pause(cx, progress, &verdict, serving);
             let for_trial = self.run_trial(cx, progress, &verdict, serving);
@@ -150,6 +159,7 @@ impl Fetching {
         } else {
             self.trial = None;
             self.measured = None;
+            self.hopeless = None;
             LogIndex::new(u64::MAX)
         };
         let offer = match best_offer(group, serving, wants) {
@@ -217,6 +227,7 @@ impl Fetching {
         let own = loaded_end(cx);
         let is_due = match (verdict, self.measured) {
             (Trial::Passed, _) => self.trial.is_some(),
+            (Trial::TooSlow(_), _) if self.hopeless.is_some() => false,
             (_, None) => true,
             // The jobs may have ended since, but only if the log has grown.
             (Trial::Failed(_), Some((took, ended))) if matches!(progress.load, LoadOutcome::ChangesKeys(_)) => {

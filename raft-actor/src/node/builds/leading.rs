@@ -33,6 +33,14 @@ pub(super) struct Leading {
     waits_for: Option<String>,
 }
 
+/// What a switch needs of the group, apart from the reports.
+#[derive(Clone, Copy)]
+pub(super) struct GroupProgress {
+    pub(super) revision: u32,
+    /// See [`Group::plan`].
+    pub(super) states_agree: bool,
+}
+
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     #[default]
@@ -73,7 +81,7 @@ impl Leading {
         setup: &BuildSetup,
         group: &Group<'_>,
         reports: &Reports,
-        revision: u32,
+        progress: GroupProgress,
         own: &mut Report,
     ) -> bool {
         // A standby knows of a switch when it has seen it, and any other member when it has applied it.
@@ -92,10 +100,10 @@ impl Leading {
         if knows_charge && !awaits_takeover && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
             let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
                 || group.members.iter().all(|member| member.report.is_some());
-            let plan = group.plan(own, cx.raft.log().last().index, has_heard_all, true);
+            let plan = group.plan(own, cx.raft.log().last().index, has_heard_all, progress.states_agree);
             asks_for_option = matches!(plan, Plan::AskForOption(_));
             let is_pause = matches!(plan, Plan::Pause(_));
-            waits_for = self.follow(cx, plan, revision, group.charge.revision_of_next_switch());
+            waits_for = self.follow(cx, setup, plan, progress.revision);
             asks_for_option |= is_pause && self.keeps_overrunning(cx.now);
         }
         let mut report =
@@ -121,7 +129,8 @@ impl Leading {
     }
 
     /// Returns what the switch waits for.
-    fn follow(&mut self, cx: &mut PartContext<'_>, plan: Plan, revision: u32, needed_revision: u32) -> Option<String> {
+    fn follow(&mut self, cx: &mut PartContext<'_>, setup: &BuildSetup, plan: Plan, revision: u32) -> Option<String> {
+        let needed_revision = setup.charge.revision_of_next_switch();
         let may_append = proposals::may_propose_own(cx) && !cx.raft.log().configuration().is_joint();
         match plan {
             Plan::Nothing => {
@@ -132,6 +141,11 @@ impl Leading {
             Plan::Wait(reason) | Plan::AskForOption(reason) => {
                 self.end_pause(cx, &reason);
                 Some(reason)
+            }
+            Plan::AskForReplay { advice, value } => {
+                let option = setup.replay_option.unwrap_or("the option accept_replay set to");
+                self.end_pause(cx, "no voter serves");
+                Some(format!("{advice} {option} {value}"))
             }
             Plan::Append(_) if revision < needed_revision => {
                 Some(format!("the group has yet to rise to revision {needed_revision}"))

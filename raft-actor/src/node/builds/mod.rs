@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `reports` | the reports of the other members |
 //! | `adopting` | the time before the first switch: the first command of a new group, and the warning |
+//! | `agreement` | the check before the first switch |
 //! | `leading` | the pause and the switch, and which stopping members the leader still needs |
 //! | `fetching` | a standby's snapshots and its trial, and the snapshots that a member takes for standbys |
 //! | `stopping` | the snapshot of a stop |
@@ -36,6 +37,7 @@ use crate::state_machine::guard::{RecentDigests, is_accepted};
 use crate::state_machine::snapshots::SnapshotStore;
 
 mod adopting;
+mod agreement;
 mod fetching;
 mod leading;
 mod reports;
@@ -43,13 +45,16 @@ mod stopping;
 mod unverified;
 
 use adopting::Adopting;
+use agreement::Agreement;
 use fetching::{Fetching, OwnSnapshot};
-use leading::Leading;
+use leading::{GroupProgress, Leading};
 use reports::{LeaderNews, Reports};
 use stopping::Stopping;
 
 /// How often the status learns of slow changes, such as the time that a snapshot takes.
 const REFRESH_EVERY: Duration = Duration::from_secs(5);
+/// A stop timeout that the program has not chosen is at least this many times as long as a snapshot takes.
+const SAVES_PER_DEFAULT_STOP: u32 = 4;
 
 /// What the host tells a member about its build.
 #[derive(Debug, Clone, Default)]
@@ -66,7 +71,11 @@ pub(crate) struct BuildSetup {
     pub(crate) trial: TrialRules,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) accepts_any_replay: bool,
+    /// See [`name_replay_option`](crate::internal::name_replay_option).
+    pub(crate) replay_option: Option<&'static str>,
     pub(crate) stop_timeout: Duration,
+    /// Whether that timeout grows with the state. A program without a command line could not raise it for the build in charge.
+    pub(crate) is_stop_timeout_default: bool,
     pub(crate) takes_quiet_snapshots: bool,
     pub(crate) charge: Charge,
     /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
@@ -118,6 +127,7 @@ pub(crate) struct Builds {
     setup: BuildSetup,
     reports: Reports,
     adopting: Adopting,
+    agreement: Agreement,
     leading: Leading,
     fetching: Fetching,
     migration: MigrationCheck,
@@ -213,6 +223,7 @@ impl Builds {
                 && (cx.raft.is_damaged() || !cx.raft.has_suffrage() || cx.raft.role() == Role::Learner),
             charge: setup.charge.clone(),
             snapshot: if cx.service().may_offer_snapshot() { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
+            save_time: self.store.save_time(),
             unverified: unverified::to_report(cx, &self.store),
             duty: self.duty(cx),
             leader: None,
@@ -261,6 +272,9 @@ impl Builds {
         if !self.setup.is_active() && has_settled && !self.reports.owes_answer() {
             return;
         }
+        if self.setup.is_stop_timeout_default {
+            self.setup.stop_timeout = self.setup.stop_timeout.max(self.snapshot_time() * SAVES_PER_DEFAULT_STOP);
+        }
         self.fetching.measure_trial(cx);
         let mut own = self.plain_report(cx);
         if let Some(progress) = cx.service().standby_progress() {
@@ -274,7 +288,11 @@ impl Builds {
         let leader = reports.of_leader(cx);
         let holds_commands = if cx.is_leader() {
             let revision = self.sessions.time_and_version().1.revision;
-            leading.run(cx, setup, &group, reports, revision, &mut own)
+            let states_agree = match &self.digests {
+                Some(digests) if !is_unused => self.agreement.run(cx, digests, &group, &own),
+                Some(_) | None => true,
+            };
+            leading.run(cx, setup, &group, reports, GroupProgress { revision, states_agree }, &mut own)
         } else {
             false
         };
@@ -335,6 +353,7 @@ impl Builds {
                 remedy,
                 unprotected,
                 single_serving_voter,
+                has_failed_trial: own.standby().is_some_and(StandbyReport::cannot_take_state),
                 ..self.own_status(cx)
             });
         }
@@ -383,19 +402,21 @@ impl Builds {
             let executable = if id == cx.node() { self.setup.own.executable } else { self.executables.of(id)? };
             Some((id, name_of(executable)))
         });
-        let mut snapshot_time = self.store.last_save_time();
-        // A digest reads the whole state too, and is taken far more often.
-        if let Some(digests) = &self.digests
-            && let Some(digest_time) = digests.steady_cost()
-        {
-            snapshot_time = snapshot_time.max(digest_time);
-        }
+        let snapshot_time = self.snapshot_time();
         BuildStatus {
             is_standby: cx.service().is_standby(),
             members: members.collect(),
-            snapshot_time: Duration::from_millis(crate::clock::millis(snapshot_time)),
+            snapshot_time,
+            too_large: self.setup.trial.warn_of_large_state(snapshot_time),
             ..self.setup.plain_status()
         }
+    }
+
+    /// Returns about how long this member takes to store its state, in whole milliseconds.
+    fn snapshot_time(&self) -> Duration {
+        // A digest reads the whole state too, and is taken far more often.
+        let digest_time = self.digests.as_ref().and_then(|digests| digests.steady_cost()).unwrap_or_default();
+        Duration::from_millis(crate::clock::millis(self.store.save_time().max(digest_time)))
     }
 }
 
@@ -458,6 +479,7 @@ impl Part for Builds {
             setup: BuildSetup { standby: None, ..setup.start.builds.clone() },
             reports: Reports::new(setup.raft.settings()),
             adopting: Adopting::default(),
+            agreement: Agreement::default(),
             leading: Leading::default(),
             fetching: Fetching::default(),
             migration: MigrationCheck::default(),
@@ -485,6 +507,7 @@ impl Part for Builds {
     fn on_role_change(&mut self, change: &RoleChange) {
         self.leading = Leading::since(change.now);
         self.adopting.on_leader_change(change.now);
+        self.agreement = Agreement::default();
         self.fetching.on_leader_change();
     }
 

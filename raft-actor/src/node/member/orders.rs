@@ -72,6 +72,7 @@ impl Member {
             Order::CompactThrough(index) => self.parts.snapshots().compact_with_tail(cx, index),
             Order::Advise(entry) => self.change_advice(*entry),
             Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
+            Order::CheckState => self.parts.state_checks().begin_soon(cx, &self.links.handles.queue),
             Order::CompareClocks => self.parts.clock_poll().want_verdict(),
             Order::SetClockVerdict(verdict) => self.set_clock_verdict(verdict, turn),
             Order::FetchOffered(offer) => self.parts.snapshot_fetch().fetch_offered(cx, offer),

@@ -149,6 +149,7 @@ impl Member {
                 | Order::CompactThrough(_)
                 | Order::Advise(_)
                 | Order::SetBuildCondition(_)
+                | Order::CheckState
                 | Order::CompareClocks
                 | Order::SetClockVerdict(_)
                 | Order::FetchOffered(_)

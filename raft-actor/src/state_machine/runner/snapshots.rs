@@ -69,7 +69,9 @@ impl<S: StateMachine> MachineRunner<S> {
         let began = clock.now();
         let save = Box::new(move || {
             let saved = saving::save::<S>(&snapshots, meta, &sessions, frozen);
-            snapshots.note_save_time(clock.now().since(began));
+            if saved.is_ok() {
+                snapshots.note_save_time(clock.now().since(began));
+            }
             saved
         });
         Ok(if self.saves_here {

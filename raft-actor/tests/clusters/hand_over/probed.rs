@@ -114,3 +114,15 @@ async fn only_snapshots_of_a_switch_or_a_stop_have_the_normal_priority() {
     let saves = probe.take_saves();
     assert!(saves.len() >= 2 && !saves.contains(&true), "{saves:?}");
 }
+
+#[test]
+fn handwritten_snapshot_that_was_never_asked_for_is_refused_with_the_calls_to_add() {
+    in_virtual_time(async {
+        let site = Site::new(1);
+        let error = site.host(1, OLD).start(Probed::default()).await.expect_err("its save may be a stub").to_string();
+        assert!(error.contains("one_build_at_a_time()") && error.contains("allow_mixed_builds()"), "{error}");
+        for add_call in [HostBuilder::allow_mixed_builds, HostBuilder::one_build_at_a_time] {
+            add_call(Site::new(1).host(1, OLD)).start(Probed::default()).await.expect("it starts").shutdown().await;
+        }
+    });
+}

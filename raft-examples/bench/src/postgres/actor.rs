@@ -57,7 +57,6 @@ async fn visit(seats: RaftHandle<Seats>) -> Result<String> {
 
 pub(super) fn run_node() -> ExitCode {
     Server::<Seats, Options>::with_options("seats", |_| Ok(Seats::default()))
-        .one_build_at_a_time()
         .routes(|config| config.service(show).service(book).service(visit))
         .main()
 }

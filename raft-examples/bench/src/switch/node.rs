@@ -29,7 +29,7 @@ pub fn is_node() -> bool {
 /// Runs a node of `raft-bench switch`, with the arguments of this process.
 pub fn run_node() -> ExitCode {
     Server::<Kv, Options>::with_options("store", |_| Ok(Kv::default()))
-        .host(|host, options| if options.measures_switch { host.one_build_at_a_time() } else { host })
+        .host(|host, options| if options.measures_switch { host } else { host.allow_mixed_builds() })
         .main()
 }
 

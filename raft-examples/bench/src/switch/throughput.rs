@@ -1,4 +1,4 @@
-//! Compares the throughput between releases with that of a program that does not ask for one build at a time.
+//! Compares the throughput between releases with that of a program that allows mixed builds.
 
 use serde_json::json;
 

@@ -165,7 +165,7 @@ fn crash_into(release: Release, site: &mut Site) -> String {
     let old = site.builds(0)["own"].as_str().expect("a name").to_owned();
     site.stop_all(Signal::Kill);
     site.start_all(release, &[]);
-    let advice = await_switch_waiting_for(site, &format!("accept_replay set to {old}"));
+    let advice = await_switch_waiting_for(site, &format!("--accept-replay {old}"));
     assert!(advice.contains("Start it again on one node"), "{advice}");
     assert_eq!(site.readiness(0).map(|answer| answer.status), Some(503));
     old

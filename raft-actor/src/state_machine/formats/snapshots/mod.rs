@@ -20,6 +20,7 @@
 //! | `format` | the format of the file |
 //! | `id` | file names |
 //! | `guard_files` | the record of agreed states, and the state of a stop |
+//! | `save_time` | how long a snapshot takes to write, also after a restart |
 //! | `lost_file` | writes the newest snapshot again if it was deleted |
 //! | `inspect` | which snapshots there are, for a node that does not run |
 
@@ -33,6 +34,7 @@ mod memory_disk;
 mod partial;
 mod pipe;
 mod preload;
+mod save_time;
 mod space_margin;
 mod store;
 #[cfg(test)]

@@ -17,6 +17,7 @@ use super::id::{STOP_STATE_FILE, SnapshotFileName, SnapshotId, name_while_writin
 use super::memory_disk::MemoryDisk;
 use super::partial::{IncomingSnapshots, PartialSnapshot, ReceivedSnapshot, receive};
 use super::preload::{self, LoadState};
+use super::save_time::SaveTime;
 use super::space_margin::{FileWithFreeSpaceMargin, MARGIN_BYTES_MAX};
 use super::unverified::{UnverifiedFile, WatchedReader};
 use crate::builds::Release;
@@ -54,8 +55,7 @@ pub(super) struct StoreState {
     load_state: Mutex<Option<LoadState>>,
     /// The space that the state machine needs, if it tells that.
     machine_space: OnceLock<Arc<MachineSpace>>,
-    /// How long the last snapshot of this run took to write.
-    last_save_time: Mutex<std::time::Duration>,
+    pub(super) save_time: Mutex<SaveTime>,
 }
 
 /// The error of operations on a closed store. Another host may use the directory by then.
@@ -199,6 +199,7 @@ impl SnapshotStore {
         }
         let store = Self::new(disk, directory, group, newest, IncomingSnapshots::new(leftover));
         store.open_unverified(unverified)?;
+        store.read_save_time();
         Ok(store)
     }
 
@@ -248,7 +249,7 @@ impl SnapshotStore {
             log: Mutex::default(),
             load_state: Mutex::default(),
             machine_space: OnceLock::new(),
-            last_save_time: Mutex::default(),
+            save_time: Mutex::default(),
         };
         Self { shared: Arc::new(shared), keeps_unverified_of: None }
     }
@@ -286,14 +287,6 @@ impl SnapshotStore {
     /// Lets large snapshots be loaded with this function while they are received.
     pub(crate) fn preload_with(&self, load: LoadState) {
         *lock(&self.shared.load_state) = Some(load);
-    }
-
-    pub(crate) fn note_save_time(&self, took: std::time::Duration) {
-        *lock(&self.shared.last_save_time) = took;
-    }
-
-    pub(crate) fn last_save_time(&self) -> std::time::Duration {
-        *lock(&self.shared.last_save_time)
     }
 
     pub(crate) fn group(&self) -> GroupId {

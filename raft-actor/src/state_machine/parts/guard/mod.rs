@@ -78,7 +78,7 @@ pub(crate) use recent_digests::{RecentDigests, TracedCommand};
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
 pub(crate) use replay_refusal::{RefusedReplay, WayOn};
-pub(crate) use rules::{GuardRules, is_accepted};
+pub(crate) use rules::{GuardRules, is_accepted, is_for_development};
 pub(crate) use setup::GuardSetup;
 pub(crate) use start_decision::{FoundRecord, FoundState, GuardStart, SnapshotLoss, StateAtStart};
 pub(crate) use state_guard::StateGuard;

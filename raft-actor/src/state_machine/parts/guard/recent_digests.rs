@@ -52,6 +52,8 @@ struct Digests {
     has_varying_order: bool,
     traced: Vec<TracedCommand>,
     origin: Origin,
+    /// The last check at which all members had one state.
+    last_unanimous: LogIndex,
 }
 
 impl RecentDigests {
@@ -102,6 +104,15 @@ impl RecentDigests {
 
     pub(crate) fn note_agreement(&self, index: LogIndex) {
         self.lock().traced.retain(|command| command.digest.index > index);
+    }
+
+    pub(crate) fn note_unanimous(&self, index: LogIndex) {
+        self.lock().last_unanimous = index;
+    }
+
+    /// Returns the last check of this run at which all members had one state, or zero.
+    pub(crate) fn last_unanimous(&self) -> LogIndex {
+        self.lock().last_unanimous
     }
 
     /// Says whether the following checks have to test if the lists of the state keep their order.

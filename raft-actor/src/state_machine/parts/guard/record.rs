@@ -9,10 +9,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::Path;
 use std::sync::Arc;
 
-use raft_actor_core::{DirectoryId, GroupId, LogIndex, LogPosition, Term};
+use raft_actor_core::{DirectoryId, LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
 use super::nested_actors::{ActorVersions, OwnActors};
@@ -22,14 +21,14 @@ use super::record_writer::{RecordWriter, WriterOwner};
 use super::recorded::{LoadedSnapshot, RecordedState, add_state};
 use super::rules::name_of_replay;
 use super::setup::GuardSetup;
-use super::start_decision::{DatabaseStart, FoundRecord, GuardStart};
-use crate::encoding::StateHash;
+use super::start_decision::{DatabaseStart, FirstPhase, FoundRecord, GuardStart};
 use crate::executable::{Build, Executable};
-use crate::log_storage::disk::Disk;
 use crate::log_storage::{LogError, SealedFile};
-use crate::state_machine::formats::snapshots::{
-    STATE_RECORD_FILE, STOP_STATE_FILE, SnapshotFile, SnapshotId, SnapshotStore,
-};
+use crate::state_machine::formats::snapshots::{SnapshotId, SnapshotStore};
+
+mod earlier_states;
+
+pub(crate) use earlier_states::EarlierStates;
 
 /// What a member knows about its states in earlier runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +61,9 @@ struct StateRecord {
     /// The index of the switch to that executable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     in_charge_since: Option<LogIndex>,
+    /// Whether `build` asks for one build at a time, and has a state although none is in charge. It then lets no other executable follow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    awaits_first_switch: bool,
     /// The actors of the last build that has stored this record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     actors: Option<ActorVersions>,
@@ -109,6 +111,10 @@ pub(super) struct Record {
     follows_other_build: bool,
     /// Whether the member has started without a record, and has applied no command since.
     lacks_record: bool,
+    /// See [`RecordPlan::awaits_first_switch`](super::start_decision::RecordPlan::awaits_first_switch).
+    awaits_first_switch: bool,
+    /// Whether the state comes from a snapshot, a database or a command. Otherwise another executable has no result to change.
+    has_state: bool,
 }
 
 impl Record {
@@ -127,6 +133,8 @@ impl Record {
             may_start_threads: setup.may_start_threads,
             follows_other_build: plan.follows_other_build,
             lacks_record: plan.stores_at_first_command,
+            awaits_first_switch: plan.awaits_first_switch,
+            has_state: start.applied > LogIndex::ZERO,
         };
         record.share_origin(setup.rules.replays_through.term);
         record.content.states.retain(|state| state.position.index > start.applied);
@@ -153,6 +161,9 @@ impl Record {
         }
         if let Some(index) = plan.takes_charge_at {
             record.on_switch(index);
+        }
+        if start.phase == FirstPhase::Over {
+            record.store_wait_for_switch();
         }
         record
     }
@@ -211,9 +222,19 @@ impl Record {
 
     /// The member applies a command that no recorded state covers.
     pub(super) fn on_command(&mut self, position: LogPosition) {
+        self.has_state = true;
+        self.store_wait_for_switch();
         self.change_origin(|origin| origin.on_command(position));
         // After a crash before the first check, the next build could not know that another one has answered the commands.
         if std::mem::take(&mut self.lacks_record) {
+            self.store_soon();
+        }
+    }
+
+    /// Stores whether this build has a state that no switch protects, once the record is its own.
+    fn store_wait_for_switch(&mut self) {
+        let awaits = self.awaits_first_switch && self.has_state;
+        if self.is_own() && std::mem::replace(&mut self.content.awaits_first_switch, awaits) != awaits {
             self.store_soon();
         }
     }
@@ -305,6 +326,8 @@ impl Record {
         }
         self.change_origin(|origin| origin.on_state_replaced(index));
         self.forget_stop_state();
+        self.has_state = true;
+        self.store_wait_for_switch();
         if had_record {
             self.store();
         }
@@ -326,6 +349,8 @@ impl Record {
         self.content.states = confirmed;
         self.take_over();
         self.forget_stop_state();
+        self.has_state = true;
+        self.store_wait_for_switch();
         if has_changed {
             self.store();
         }
@@ -333,6 +358,7 @@ impl Record {
 
     /// This build has replayed commands for which no state is recorded. The record has to name it, so that the next start does not warn.
     pub(super) fn on_unrecorded_replayed(&mut self) {
+        self.store_wait_for_switch();
         self.store();
     }
 
@@ -348,6 +374,8 @@ impl Record {
         let own = self.own.map(Build::executable);
         let has_been_in_charge = own.is_some() && self.content.in_charge == own;
         let is_recorded = has_been_in_charge && self.content.in_charge_since == Some(index);
+        self.awaits_first_switch = false;
+        self.store_wait_for_switch();
         if !is_recorded && !self.knows_later_switch(index) {
             self.content.in_charge = own;
             self.content.in_charge_since = Some(index);
@@ -521,6 +549,7 @@ impl RecordFile {
             is_rebuilding: found.inherited.is_rebuilding,
             in_charge: found.in_charge,
             in_charge_since: found.in_charge_since,
+            awaits_first_switch: found.awaits_first_switch,
         }
     }
 
@@ -544,37 +573,6 @@ impl RecordFile {
         if !has_state_ahead {
             self.file.writer().store(&self.found);
         }
-    }
-}
-
-/// What the record of a member says of its past, for a replay without that member.
-#[derive(Default)]
-pub(crate) struct EarlierStates {
-    pub(crate) build: Build,
-    /// The last recorded state.
-    pub(crate) last: Option<(LogPosition, StateHash)>,
-    /// The state of the last stop, if the member has not replayed its log up to there since.
-    pub(crate) at_stop: Option<SnapshotFile>,
-}
-
-impl EarlierStates {
-    /// `path`: the directory of the group's snapshots. This changes no file.
-    ///
-    /// The callers rescue data from a failing disk, so a record that cannot be read only causes a warning.
-    pub(crate) fn read(disk: &dyn Disk, path: &Path, group: GroupId, directory: DirectoryId) -> Self {
-        let record = StateRecord::read(disk, &path.join(STATE_RECORD_FILE)).unwrap_or_else(|error| {
-            crate::log::warn!(%group, %error, "the state record cannot be read, so nothing checks that a replay gives the earlier results");
-            None
-        });
-        let mut record = match record {
-            Some(record) if record.directory == Some(directory) => record,
-            Some(_) | None => return Self::default(),
-        };
-        let at_stop = match record.at_stop {
-            Some(id) => SnapshotFile::open(disk, &path.join(STOP_STATE_FILE), group, id).ok(),
-            None => None,
-        };
-        Self { build: record.build, last: record.states.pop().map(|state| (state.position, state.hash)), at_stop }
     }
 }
 

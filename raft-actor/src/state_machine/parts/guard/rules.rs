@@ -55,6 +55,11 @@ pub(crate) fn is_accepted(option: Option<&str>, name: &str) -> bool {
     names.split(',').any(|accepted| accepted == name)
 }
 
+/// Returns whether that value accepts each replay, as the command `dev` does. No message names it, because it must not reach production.
+pub(crate) fn is_for_development(option: Option<&str>) -> bool {
+    is_accepted(option, "dev")
+}
+
 /// Returns what the operator gives `accept_replay` to give up the results of the `recorded` build. An option that was left in place
 /// must not accept the next upgrade too.
 pub(super) fn name_of_replay(recorded: Build, follows_other_build: bool) -> String {
