@@ -5,13 +5,14 @@
 
 use std::any::Any;
 
-use raft_actor::StateMachine;
 use raft_actor::consensus::NodeId;
 use raft_actor::state_machine::SnapshotError;
+use raft_actor::{HostBuilder, StateMachine};
 use serde::de::DeserializeOwned;
 
 use super::event_loop::Engine;
 use super::observed_machine::CommandWithRequestId;
+use super::sim_setup::SimSetup;
 
 /// Decodes a command from the log.
 pub(super) type CommandDecoder<C> = fn(&[u8]) -> Result<CommandWithRequestId<C>, String>;
@@ -35,6 +36,24 @@ impl InstalledBuild {
     /// Returns whether this error is how an older build refuses a snapshot.
     pub(super) fn may_refuse(&self, error: &SnapshotError) -> bool {
         self.machine.is_some() && matches!(error, SnapshotError::Machine { action: "load", .. })
+    }
+}
+
+impl SimSetup {
+    /// Sets whether a server mixes builds.
+    ///
+    /// A host refuses a handwritten `Snapshot` if the program never asks for a snapshot, because its `save` may be a stub. The
+    /// [wrapper](crate::observed_machine) of each state machine is handwritten, and the checks rely on `save` anyway. So a run without
+    /// regular snapshots asks for one after a number of bytes that no log reaches.
+    pub(super) fn configure_builds(&self, builder: HostBuilder) -> HostBuilder {
+        let asks_for_snapshots = self.settings.snapshot_entries > 0 || self.settings.snapshot_bytes > 0;
+        if self.allows_mixed_builds {
+            builder.allow_mixed_builds()
+        } else if self.runs_program || asks_for_snapshots {
+            builder
+        } else {
+            builder.snapshot_every_bytes(u64::MAX)
+        }
     }
 }
 

@@ -96,6 +96,7 @@ pub struct SimCluster<S> {
     autopilot: AutopilotSetup,
     saves_alike: bool,
     spreads_leaders: bool,
+    allows_mixed_builds: bool,
     piece_bytes_max: Option<u64>,
     traced: bool,
     listener: Option<Listener>,
@@ -214,6 +215,7 @@ impl<S: StateMachine> SimCluster<S> {
             autopilot: AutopilotSetup::default(),
             saves_alike: true,
             spreads_leaders: false,
+            allows_mixed_builds: false,
             piece_bytes_max: None,
             traced: false,
             listener: None,
@@ -252,6 +254,14 @@ impl<S: StateMachine> SimCluster<S> {
     #[must_use]
     pub fn spread_leaders(mut self) -> Self {
         self.spreads_leaders = true;
+        self
+    }
+
+    /// Lets the servers [mix builds](raft_actor::HostBuilder::allow_mixed_builds). Call it if your program does. Otherwise one build
+    /// at a time runs the commands, as in production.
+    #[must_use]
+    pub fn allow_mixed_builds(mut self) -> Self {
+        self.allows_mixed_builds = true;
         self
     }
 
@@ -393,6 +403,7 @@ impl<S: StateMachine> SimCluster<S> {
             group_threads: if has_groups { *scale.pick(&[1, 2, 3]) } else { 1 },
             staggers_snapshots: is_drawn && *scale.pick(&[false, false, true]),
             spreads_leaders: (has_groups && *scale.pick(&[false, false, true])) || self.spreads_leaders,
+            allows_mixed_builds: self.allows_mixed_builds,
             streams_backups: is_drawn && *scale.pick(&[false, true]),
             machine: Box::new(self.machine),
             saves_alike: self.saves_alike,

@@ -60,6 +60,7 @@ struct ClusterChecksState {
     places: BTreeMap<GroupId, usize>,
     /// The members of a [program](crate::programs) that have started, and whose ends are not watched yet. `None` without a program.
     new_members: Option<Vec<GroupMemberKey>>,
+    has_standbys: bool,
 }
 
 /// The checks of one group.
@@ -93,8 +94,8 @@ impl Default for ClusterChecksState {
         let now = Time::ZERO;
         let trace = Trace::with_capacity(0);
         let replacing = VoterReplacementCheck::default();
-        let (violation, before, cases, places, new_members) = Default::default();
-        Self { is_muted: false, now, violation, before, trace, steps: 0, replacing, cases, places, new_members }
+        let (is_muted, violation, before, cases, places, new_members, has_standbys) = Default::default();
+        Self { is_muted, now, violation, before, trace, steps: 0, replacing, cases, places, new_members, has_standbys }
     }
 }
 

@@ -110,9 +110,9 @@ impl World {
         self.engine.keeps_default_state_checks = true;
     }
 
-    /// Tells the checks that the program runs one build at a time.
+    /// Tells the checks that the servers run different builds, one at a time.
     pub fn expect_standbys(&mut self) {
-        self.engine.checks.expect_standbys(GROUP);
+        self.engine.checks.expect_standbys();
     }
 
     /// Returns a cell that tells a state machine on which server it runs.

@@ -83,8 +83,10 @@ use crate::{InterceptAction, ObservedState, Outcome, RareSituationCounts, Reques
 /// `hold_revision(server, true)` keeps a server's timers and outboxes at the rules of revision 0 from its next start, and
 /// `hold_revision(server, false)` ends that.
 ///
-/// For example, `tests/src/raft_sim/two_builds.rs` runs two builds with different timers, commands and limits. It checks that all
-/// members that apply a command reach the same state, even if a new command is sent too early.
+/// As in production, a server with another build is a standby until most voters have that build, and then the state passes to it.
+/// To test [versions](StateMachine::version), call [`allow_mixed_builds`](crate::SimCluster::allow_mixed_builds), so that both builds
+/// apply commands. For example, `tests/src/raft_sim/two_builds.rs` runs two builds with different timers, commands and limits.
+/// It checks that all members that apply a command reach the same state, even if a new command is sent too early.
 /// `cargo run --release -p raft-tests --bin raft-sim -- --actors --seeds 0..100` runs it for about 75 % of the seeds.
 pub struct Sim<S: StateMachine> {
     pub(crate) engine: Engine,
@@ -169,6 +171,9 @@ impl<S: StateMachine> Sim<S> {
         let decoder: CommandDecoder<S::Command> = |bytes| decode::<C>(bytes).and_then(|_| decode(bytes));
         let node = node.into();
         let number = self.engine.number_of_build(machine as usize);
+        if !self.engine.setup.allows_mixed_builds {
+            self.engine.checks.expect_standbys();
+        }
         let build = &mut self.engine.node_mut(node).build;
         build.machine = Some(Box::new((machine, decoder)));
         build.number = number;

@@ -129,6 +129,7 @@ impl Engine {
         let interval = std::time::Duration::from_secs(if self.setup.runs_program { 4 } else { 1 });
         let builder = if self.keeps_default_state_checks { builder } else { builder.check_state_every(interval) };
         let builder = if node.build.holds_revision { builder.commands_version_max(u32::MAX - 1) } else { builder };
+        let builder = self.setup.configure_builds(builder);
         let builder = if joins { builder.join() } else { builder };
         node.process = Some(match (machine, &self.program) {
             (_, Some(program)) => Process::with_program(program(id, builder), disk),

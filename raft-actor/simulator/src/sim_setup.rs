@@ -42,6 +42,7 @@ pub(super) struct SimSetup {
     /// Whether the members take turns with their snapshots, however small these are.
     pub(super) staggers_snapshots: bool,
     pub(super) spreads_leaders: bool,
+    pub(super) allows_mixed_builds: bool,
     pub(super) streams_backups: bool,
     pub(super) machine: Box<dyn MachineType>,
     pub(super) saves_alike: bool,

@@ -143,6 +143,7 @@ pub(super) fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>>
         .into_iter()
         .fold(Faults::of(run.faults.kinds()), Faults::without);
     let cluster = SimCluster::<NoMachine>::of(3)
+        .allow_mixed_builds()
         .settings(settings)
         .faults(faults)
         .fault_duration(STEP * STEPS)

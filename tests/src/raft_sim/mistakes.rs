@@ -119,6 +119,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         ..Settings::default()
     };
     let cluster = SimCluster::<NoMachine>::of(run.nodes)
+        .allow_mixed_builds()
         .joiners(if plan.follows_advice { SPARES } else { 0 })
         .settings(settings)
         .work_takes_no_time(run.no_time)

@@ -86,6 +86,10 @@ pub struct Options {
     /// determined by the seed, mostly false]
     #[arg(long, value_name = "true | false", num_args = 0..=1, default_missing_value = "true")]
     pub no_time: Option<bool>,
+    /// The servers allow mixed builds, as raft-kv does. Otherwise one build is in charge [default: determined by the seed]
+    #[arg(long, value_name = "true | false", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["dates", "entities", "disks", "mistakes"])]
+    pub mixed_builds: Option<bool>,
     /// Number of clients for each group [default: determined by the seed, 4 to 8, or half as many with several groups]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(0..=1000))]
     pub clients: Option<u64>,
@@ -232,6 +236,7 @@ impl Options {
             // Several state machines on one disk would need separate directories.
             groups: if self.on_disk || self.replace { 1 } else { self.groups.unwrap_or(drawn.groups) },
             no_time: self.no_time.unwrap_or(drawn.no_time),
+            mixed_builds: self.mixed_builds.unwrap_or(drawn.mixed_builds),
             clients: self.clients.map_or(drawn.clients, |clients| clients as usize),
             lasting: self.virtual_seconds,
             faults: self.faults.clone().unwrap_or(drawn.faults),

@@ -95,7 +95,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         ..Settings::default()
     };
     let cluster =
-        SimCluster::<NoMachine>::of(run.nodes).joiners(SPARES).settings(settings).work_takes_no_time(run.no_time);
+        SimCluster::<NoMachine>::of(run.nodes).allow_mixed_builds().joiners(SPARES).settings(settings).work_takes_no_time(run.no_time);
     let faults = run.planned();
     let has_entities = run.entities;
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {

@@ -21,6 +21,8 @@ pub struct RunConfig {
     pub groups: u64,
     /// Whether disks and state machines complete their work at once.
     pub no_time: bool,
+    /// Whether the servers of the main cluster allow mixed builds, so that no build is in charge.
+    pub mixed_builds: bool,
     /// Number of clients for each group.
     pub clients: usize,
     /// How long faults occur, in virtual time.
@@ -84,6 +86,8 @@ const EACH_KIND_PARTS: u32 = 500_000;
 const SEVERAL_GROUPS_PARTS: u32 = 250_000;
 /// Probability that disks and state machines complete their work at once, in parts per million.
 const NO_TIME_PARTS: u32 = 125_000;
+/// Probability that the servers allow mixed builds, in parts per million.
+const MIXED_BUILDS_PARTS: u32 = 400_000;
 /// Probability that the majority is lost for good at the end, and a server is recovered, in parts per million.
 const RECOVERY_PARTS: u32 = 100_000;
 /// Probability that some disks are so small that the log fills them, in parts per million.
@@ -131,6 +135,7 @@ impl RunConfig {
             nodes,
             groups,
             no_time,
+            mixed_builds: SimRng::new(seed ^ u64::from_be_bytes(*b"builds  ")).happens(MIXED_BUILDS_PARTS),
             clients,
             lasting,
             faults,
@@ -206,6 +211,7 @@ impl RunConfig {
         let cluster = cluster.groups(self.groups).clients(self.clients);
         let cluster = cluster.work_takes_no_time(self.no_time);
         let cluster = cluster.fault_duration(self.lasting);
+        let cluster = if self.mixed_builds { cluster.allow_mixed_builds() } else { cluster };
         let cluster = match self.replaces {
             false => cluster.faults(self.faults.clone()),
             true => {
@@ -258,6 +264,7 @@ impl fmt::Display for RunConfig {
             nodes,
             groups,
             no_time,
+            mixed_builds,
             clients,
             lasting,
             faults,
@@ -300,6 +307,9 @@ impl fmt::Display for RunConfig {
         }
         if *no_time != drawn.no_time {
             write!(f, " --no-time {no_time}")?;
+        }
+        if *mixed_builds != drawn.mixed_builds {
+            write!(f, " --mixed-builds {mixed_builds}")?;
         }
         if *clients != drawn.clients {
             write!(f, " --clients {clients}")?;

@@ -23,7 +23,7 @@ use super::Disks;
 use super::client_answers::WAIT_MAX;
 use super::disk_archive::write_file;
 use super::shared_groups_fixture::HOSTS;
-use super::three_hosts::{Ending, SUCCESSOR, ThreeHosts, WRITER};
+use super::three_hosts::{Ending, SUCCESSOR, ThreeHosts};
 
 const ANSWERS_FILE: &str = "/answers/date_timers.json";
 const BRANCHES: [&str; 4] = ["north", "east", "south", "west"];
@@ -201,7 +201,7 @@ pub(super) async fn write(kind: LoansKind) -> Disks {
     let mut disks = Disks::new();
     for ending in Ending::BOTH {
         let cluster = ThreeHosts::empty();
-        let running = Running::start(kind, |host| cluster.builder(host, WRITER)).await;
+        let running = Running::start(kind, |host| cluster.mixed_writer(host)).await;
         running.serve("ada").await;
         running.snapshot_on_host_2().await;
         running.serve("bob").await;

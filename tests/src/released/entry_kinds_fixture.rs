@@ -151,6 +151,8 @@ struct Answers {
 
 async fn start(disks: &Disks, executable: u64) -> RaftHost {
     let builder = host_builder(1, disks, &LocalNetwork::default());
+    // The scenario is a log without a build in charge.
+    let builder = if executable == WRITER { builder.allow_mixed_builds() } else { builder };
     builder.executable(executable).start_host().await.expect("the host starts")
 }
 

@@ -5,7 +5,7 @@ use raft_actor::handle::RepairOptions;
 use raft_actor::internal::founded_by_majority;
 use raft_actor::internal::sim_disk::SimDisk;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, GroupOptions, RaftHost, StateMachine, WriteError};
+use raft_actor::{ApplyContext, GroupOptions, HostBuilder, StateMachine, WriteError};
 use serde::{Deserialize, Serialize};
 
 use super::Disks;
@@ -38,8 +38,8 @@ impl<const FIRST: u64, const FEE: u64> StateMachine for Till<FIRST, FEE> {
     }
 }
 
-async fn start(disks: &Disks) -> RaftHost {
-    host_builder(1, disks, &LocalNetwork::default()).start_host().await.expect("the host starts")
+fn builder(disks: &Disks) -> HostBuilder {
+    host_builder(1, disks, &LocalNetwork::default())
 }
 
 fn options(group: u64) -> GroupOptions {
@@ -49,8 +49,10 @@ fn options(group: u64) -> GroupOptions {
 
 pub(super) async fn write() -> Disks {
     let disks = Disks::from([(1, SimDisk::new(1))]);
+    // With a build in charge, a stop would take a snapshot instead.
+    let host = builder(&disks).allow_mixed_builds().start_host().await.expect("the host starts");
     // A group whose last handle is dropped stops as in a crash.
-    let (host, mut handles) = (start(&disks).await, Vec::new());
+    let mut handles = Vec::new();
     for group in [1, 2, 3] {
         let raft = host.create_group(group, Till::<7, 1>::NEW, options(group)).await.expect("it is new");
         let raft = raft.with_timeout(WAIT_MAX);
@@ -72,7 +74,7 @@ pub(super) async fn write() -> Disks {
 /// # Panics
 /// If a sum has changed, or a request fails.
 pub async fn continue_guarded(disks: &Disks) {
-    let host = start(disks).await;
+    let host = builder(disks).start_host().await.expect("the host starts");
     let first = host.open_group(1, Till::<500, 1>::NEW, options(1)).await.expect("it opens");
     let second = host.open_group(2, Till::<7, 5>::NEW, options(2)).await.expect("it opens");
     assert_eq!(first.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 106);

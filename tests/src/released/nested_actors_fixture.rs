@@ -133,7 +133,7 @@ async fn write_switch() -> SimDisk {
 
 pub(super) async fn write() -> Disks {
     let disk = SimDisk::new(1);
-    let raffle = start(any_build(&disk, WRITER), Raffle::default()).await;
+    let raffle = start(any_build(&disk, WRITER).allow_mixed_builds(), Raffle::default()).await;
     serve_guest(&raffle, "ada").await;
     deliver_jobs(&raffle).await;
     serve_guest(&raffle, "bob").await;

@@ -11,7 +11,7 @@ use crate::register::DiskRegister;
 
 async fn start(cluster: &ThreeHosts, executable: u64) -> Vec<RaftHandle<DiskRegister>> {
     ThreeHosts::start(|host| {
-        let builder = cluster.builder(host, executable);
+        let builder = if executable == WRITER { cluster.mixed_writer(host) } else { cluster.builder(host, executable) };
         // A disk has one process at a time, so the log and the state machine have to share it.
         let process = cluster.disks[&host].process();
         (builder.disk(process.clone()), DiskRegister::open(process))

@@ -61,6 +61,11 @@ impl ThreeHosts {
         host_builder(host, &self.disks, &self.network).executable(executable).snapshot_every(0).stop_timeout(WAIT_MAX)
     }
 
+    /// Returns the builder of a host that writes a log without a build in charge, as the releases through 0.1.6 do by default.
+    pub(super) fn mixed_writer(&self, host: u64) -> HostBuilder {
+        self.builder(host, WRITER).allow_mixed_builds()
+    }
+
     /// Starts each host with the builder and the state machine that `prepare` returns for its id.
     pub(super) async fn start<S: StateMachine>(prepare: impl Fn(u64) -> (HostBuilder, S)) -> Vec<RaftHandle<S>> {
         join_all(HOSTS.map(prepare).map(|(builder, machine)| start_node(builder, machine))).await

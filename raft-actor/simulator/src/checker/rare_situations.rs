@@ -347,6 +347,14 @@ situations! {
     release_with_flipped_bit,
     /// The operator has replaced a disk or a machine, in a run with a switch.
     release_with_replaced_disk,
+    /// An entity has got a message that another build had sent.
+    message_crossed_builds,
+    /// An entity has got a field that only a later build of its shard could read.
+    message_waited_for_build,
+    /// One shard has failed its trial and has served on, while another one has switched.
+    shard_outlasted_failed_trial,
+    /// Members had different states when all of them had got one build.
+    first_switch_met_difference,
     /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
     repair_source_was_outvoted_and_behind,
     /// A strict member refused a replay of its own executable, and the operator accepted the new results.

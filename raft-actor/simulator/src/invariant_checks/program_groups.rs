@@ -18,6 +18,9 @@ impl ClusterChecksState {
         if self.new_members.is_some() {
             case.checker.allow_moves();
         }
+        if self.has_standbys {
+            case.checker.expect_standbys();
+        }
         self.places.insert(group, self.cases.len());
         self.cases.push(case);
         self.cases.len() - 1
@@ -43,8 +46,11 @@ impl ClusterChecks {
         self.lock_state().new_members = Some(Vec::new());
     }
 
-    pub(crate) fn expect_standbys(&self, group: GroupId) {
-        self.lock_state().group_checks(group).checker.expect_standbys();
+    /// Lets the members of all groups, including later ones, fetch snapshots that their logs do not need.
+    pub(crate) fn expect_standbys(&self) {
+        let state = &mut *self.lock_state();
+        state.has_standbys = true;
+        state.cases.iter_mut().for_each(|group| group.checker.expect_standbys());
     }
 
     /// Returns the groups whose members have started on this server since the last call, and have not crashed.

@@ -95,7 +95,7 @@ impl<'a> Script<'a> {
         let of_program = Rc::clone(&shared);
         let program = move |node, builder: HostBuilder| -> LocalBoxFuture<'static, _> {
             let shared = Rc::clone(&of_program);
-            let builder = if has_release { builder.one_build_at_a_time() } else { builder }.supervised();
+            let builder = builder.supervised();
             let builder = shared.borrow().set_back_at.into_iter().fold(builder, HostBuilder::set_date_back);
             let is_old = shared.borrow().old.contains(&node);
             Box::pin(async move {

@@ -14,11 +14,11 @@ use super::shops::Build;
 const TICKS_OF_WATCHING: u32 = 300;
 
 impl Operator<'_> {
-    /// A cluster that has begun without the line gets it by a rollout.
+    /// A cluster that has begun with mixed builds gives them up by a rollout.
     pub(super) fn adopt(&mut self) -> Result<(), Violation> {
         let can_spare_one = self.machines.ids().len() >= 3;
         let absent = if self.features.has_absent_member && can_spare_one { Some(self.any_node()) } else { None };
-        if self.features.beginning == Beginning::WithoutTheLine {
+        if self.features.beginning == Beginning::MixedBuilds {
             self.wait_for_sale("cluster_serves")?;
         }
         if let Some(node) = absent {
@@ -28,7 +28,7 @@ impl Operator<'_> {
         let running = Vec::from_iter(self.machines.ids().into_iter().filter(|node| Some(*node) != absent));
         match self.features.beginning {
             Beginning::OneBuild => {}
-            Beginning::WithoutTheLine => {
+            Beginning::MixedBuilds => {
                 self.target = Build::First;
                 let signal = self.any_signal();
                 self.replace_these_in_turn(running.clone(), signal, &Launch::of(Build::First))?;

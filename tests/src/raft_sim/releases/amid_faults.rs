@@ -28,7 +28,7 @@ impl Operator<'_> {
                 self.restart_all(signal);
             } else if self.chance.happens(10_000) {
                 let build = *self.chance.pick(&Build::ALL);
-                if build != Build::Mixed || self.may_lack_the_line(node) {
+                if build != Build::Mixed || self.may_allow_mixed_builds(node) {
                     self.restart(node, Launch::of(build), signal);
                 }
             } else if self.features.replaces_disks && self.chance.happens(15_000) && self.world.can_spare(node) {
@@ -47,9 +47,9 @@ impl Operator<'_> {
         *self.chance.pick(&others)
     }
 
-    /// Returns whether the build without the line stays out of charge if this node gets it. In charge, it allows mixed builds again, so
+    /// Returns whether [`Build::Mixed`] stays out of charge if this node gets it. In charge, it allows mixed builds again, so
     /// a changed rule would need a version, which these builds do not have.
-    fn may_lack_the_line(&self, node: NodeId) -> bool {
+    fn may_allow_mixed_builds(&self, node: NodeId) -> bool {
         let others = Vec::from_iter(self.machines.ids().into_iter().filter(|other| *other != node));
         !others.is_empty() && others.iter().all(|other| self.launch(*other).build != Build::Mixed)
     }

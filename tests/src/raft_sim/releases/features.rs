@@ -12,8 +12,8 @@ use super::shops::Build;
 pub(super) enum Beginning {
     #[default]
     OneBuild,
-    /// The program does not ask for one build at a time yet.
-    WithoutTheLine,
+    /// The program still allows mixed builds.
+    MixedBuilds,
     /// Some founders have compiled the first build themselves.
     SeparateCompilations,
 }
@@ -58,7 +58,7 @@ impl Features {
         Self {
             migrates,
             migration_flaw: has_flaw.then_some(MigrationFlaw { kind, from_sales: *chance.pick(&[0, 30, 60, 100]) }),
-            beginning: *chance.pick(&[Beginning::OneBuild, Beginning::WithoutTheLine, Beginning::SeparateCompilations]),
+            beginning: *chance.pick(&[Beginning::OneBuild, Beginning::MixedBuilds, Beginning::SeparateCompilations]),
             has_absent_member: chance.happens(300_000),
             unreadable_fee: chance.happens(300_000).then_some(unreadable.fee()),
             is_supervised,

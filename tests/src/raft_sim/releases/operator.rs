@@ -97,7 +97,7 @@ pub(super) struct Operator<'a> {
 impl<'a> Operator<'a> {
     pub(super) fn install(world: &'a mut World, machines: Machines, features: Features, mut chance: SimRng) -> Self {
         observe(|seen| seen.reset(features, world.running_server()));
-        let target = if features.beginning == Beginning::WithoutTheLine { Build::Mixed } else { Build::First };
+        let target = if features.beginning == Beginning::MixedBuilds { Build::Mixed } else { Build::First };
         let original = *chance.pick(&machines.ids());
         let server = |node| {
             let may_differ = features.beginning == Beginning::SeparateCompilations && node != original;
@@ -186,7 +186,7 @@ impl<'a> Operator<'a> {
         self.world.note(
             node,
             match launch.build {
-                Build::Mixed => "gets the build without the line",
+                Build::Mixed => "gets the build that allows mixed builds",
                 Build::First => "gets the first build",
                 Build::Second => "gets the second build",
                 Build::Third => "gets the third build",

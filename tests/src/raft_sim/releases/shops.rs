@@ -26,7 +26,7 @@ const TIMER_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Build {
-    /// The first build, before it has asked for one build at a time.
+    /// The first build, while it allows mixed builds.
     Mixed = 1,
     First,
     /// It has another fee, and coupons in its command, response and state.
@@ -332,8 +332,8 @@ mod migrating {
 
 pub(super) async fn start(mut builder: HostBuilder, build: Build) -> Result<Process, StartError> {
     builder = builder.executable(build as u64);
-    if build != Build::Mixed {
-        builder = builder.one_build_at_a_time();
+    if build == Build::Mixed {
+        builder = builder.allow_mixed_builds();
     }
     if features().is_supervised {
         builder = builder.supervised();
