@@ -28,6 +28,7 @@ pub struct Options {
     pub seeds: Option<SeedRange>,
     /// How long faults occur in each run, in virtual time; the recovery comes after that
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_seconds)]
+    #[arg(default_value_if("releases", "true", "12"))]
     #[arg(default_value_if("mistakes", "true", "12"), default_value_if("dates", "true", "6"))]
     #[arg(default_value_if("entities", "true", "15"), default_value_if("disks", "true", "8"))]
     pub virtual_seconds: Duration,
@@ -74,9 +75,9 @@ pub struct Options {
     /// With --mistakes: run a supervised program instead, whose old build panics, while an operator upgrades and rolls back
     #[arg(long, requires = "mistakes")]
     pub panics: bool,
-    /// With --mistakes: run a program with one build at a time instead, on 1 to 5 voters, whose releases have no version. The seed
+    /// Run a program on 1 to 5 voters whose releases have no version, also with --entities, --on-disk or --groups. The seed
     /// turns on supervision, panics, a nested actor, a feed, waiting reads, dates and random numbers, flipped bits and replaced disks
-    #[arg(long, requires = "mistakes", conflicts_with_all = ["panics", "entities"])]
+    #[arg(long, conflicts_with_all = ["panics", "actors", "disks", "replace", "clients", "events", "mixed_builds"])]
     pub releases: bool,
     /// Run only the main cluster. Otherwise, some seeds also run scripts with replaced members, returning hosts, slow parts or
     /// remote clients, which ignore --nodes and --virtual-seconds. It has no effect with --actors or --entities
@@ -245,7 +246,7 @@ impl Options {
             dates: self.dates,
             entities: self.entities,
             disks: self.disks,
-            mistakes: self.mistakes,
+            mistakes: self.mistakes || self.releases,
             panics: self.panics,
             releases: self.releases,
             no_scripts: self.no_scripts,

@@ -94,8 +94,11 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         log_tail_entries: *chance.pick(&[0, 10]),
         ..Settings::default()
     };
-    let cluster =
-        SimCluster::<NoMachine>::of(run.nodes).allow_mixed_builds().joiners(SPARES).settings(settings).work_takes_no_time(run.no_time);
+    let cluster = SimCluster::<NoMachine>::of(run.nodes)
+        .allow_mixed_builds()
+        .joiners(SPARES)
+        .settings(settings)
+        .work_takes_no_time(run.no_time);
     let faults = run.planned();
     let has_entities = run.entities;
     if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {

@@ -1,5 +1,5 @@
-//! The runs of `--mistakes --releases`: a program with one build at a time, whose builds differ in a rule, a response and fields.
-//! The seed chooses the [features] that the program and the faults have.
+//! The runs of `--releases`: a program with one build at a time, whose builds differ in a rule, a response and fields.
+//! The seed chooses the [features] that the program and the faults have. Its shops are one actor, a state on disk, several groups or entities.
 //!
 //! First an operator deploys carelessly amid faults, and then follows the advice until one build serves. Then the faults end, and the
 //! operator ships further releases by the manual, which have to need no advice.
@@ -7,13 +7,17 @@
 mod adoption;
 mod amid_faults;
 mod by_the_manual;
+mod call_error;
 mod checks;
+mod disk_shop;
+mod entity_shops;
 mod features;
 mod flaws;
 mod handler_runs;
 mod ledger;
 mod migrations;
 mod operator;
+mod process;
 mod shops;
 mod situations;
 mod watchers;
@@ -36,7 +40,7 @@ const SNAPSHOT_ENTRIES: u64 = 30;
 /// If a check fails.
 pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mut chance = SimRng::new(run.seed ^ u64::from_be_bytes(*b"releases"));
-    let features = Features::draw(&mut chance, run.nodes);
+    let features = Features::draw(&mut chance, run.nodes).for_kind_of(run);
     let has_snapshots = chance.happens(600_000);
     let settings = Settings {
         election_timeout_ms_min: 300,
@@ -60,8 +64,9 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
         operator.deploy_amid_faults(run.lasting)?;
         operator.settle()?;
         operator.ship_by_the_manual(has_snapshots)?;
-        let ledger = operator.check_waiting_work()?;
-        operator.count_features(&ledger);
+        let ledgers = operator.check_waiting_work()?;
+        operator.check_messages()?;
+        operator.count_features(&ledgers[0]);
         operator.end_with_restore_or_mixed_builds()
     })
 }

@@ -290,7 +290,7 @@ impl fmt::Display for RunConfig {
         write!(f, "{}", if *replaces { " --replace" } else { "" })?;
         write!(f, "{}", if *actors { " --actors" } else { "" })?;
         write!(f, "{}", if *dates { " --dates" } else { "" })?;
-        write!(f, "{}", if *mistakes { " --mistakes" } else { "" })?;
+        write!(f, "{}", if *mistakes && !releases { " --mistakes" } else { "" })?;
         write!(f, "{}", if *panics { " --panics" } else { "" })?;
         write!(f, "{}", if *releases { " --releases" } else { "" })?;
         write!(f, "{}", if *entities { " --entities" } else { "" })?;

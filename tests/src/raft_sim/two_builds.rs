@@ -43,7 +43,10 @@ pub(super) fn run(seed: u64, traced: bool) -> Result<Report, Box<Failure>> {
     let change = *chance.pick(&CHANGES);
     let replay = if change == Change::Library { AnyBuild::old_build } else { AnyBuild::for_replay };
     // The builds save equal states as different bytes, so their responses are compared instead.
-    let cluster = SimCluster::with(*chance.pick(&[3, 3, 5]), replay).allow_mixed_builds().settings(settings).compare_states(false);
+    let cluster = SimCluster::with(*chance.pick(&[3, 3, 5]), replay)
+        .allow_mixed_builds()
+        .settings(settings)
+        .compare_states(false);
     let mut situations = RareSituationCounts::default();
     let mut report = if traced { cluster.traced() } else { cluster }.run_script(seed, |sim| {
         Upgrade { old: sim.ids().into_iter().collect(), sim, chance, change, situations: &mut situations }.run()

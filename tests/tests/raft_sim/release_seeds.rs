@@ -1,4 +1,4 @@
-//! Seeds of `--mistakes --releases`.
+//! Seeds of `--releases`.
 
 use raft_simulator::{RareSituationCounts, Report};
 use raft_tests::length::scaled;
@@ -27,6 +27,30 @@ fn no_release_changes_a_result() {
         assert!(seed < 150, "{name} has never happened");
         seen.add(&report(seed).situations);
     }
+}
+
+/// Runs the first seeds with this kind of state, and returns what has happened in them.
+fn run_kind(seeds: u64, kind: impl Fn(RunConfig) -> RunConfig) -> RareSituationCounts {
+    let mut seen = RareSituationCounts::default();
+    for config in (0..scaled(seeds)).map(RunConfig::of_releases).map(kind) {
+        seen.add(&run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}")).situations);
+    }
+    seen
+}
+
+#[test]
+fn no_release_changes_a_result_on_disk() {
+    run_kind(12, |config| RunConfig { on_disk: true, ..config });
+}
+
+#[test]
+fn no_release_changes_a_result_in_several_groups() {
+    run_kind(8, |config| RunConfig { groups: 3, ..config });
+}
+
+#[test]
+fn no_release_changes_a_result_or_a_message_of_entities() {
+    run_kind(8, |config| RunConfig { entities: true, ..config });
 }
 
 /// In this run, the new build panics in a replay that the operator has accepted, and a corrected build takes over.

@@ -3,6 +3,7 @@
 
 mod autopilot;
 mod bit_rot;
+mod builds;
 mod client_faults;
 mod client_outcomes;
 mod command_versions;

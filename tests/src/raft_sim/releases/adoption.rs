@@ -61,7 +61,7 @@ impl Operator<'_> {
         }
         // Not every client waits until a node is ready.
         self.takes_orders = self.chance.happens(500_000);
-        let refuses = |operator: &Self, node| operator.builds(node).is_some_and(|builds| builds.not_ready.is_some());
+        let refuses = |operator: &Self, node| operator.why_unready(node, "").is_some();
         let mut ticks = 0;
         self.wait_for("founders_say_how_to_go_on", |operator| {
             ticks += 1;
@@ -86,13 +86,13 @@ impl Operator<'_> {
     fn heed_warnings(&mut self, running: &[NodeId]) -> Result<bool, Violation> {
         let mut ticks = 0;
         while ticks < TICKS_OF_WATCHING {
-            if running.iter().any(|node| self.builds(*node).is_some_and(|builds| builds.in_charge.is_some())) {
+            if running.iter().any(|node| self.all_builds(*node, |builds| builds.in_charge.is_some())) {
                 return Ok(true);
             }
             self.pause()?;
             ticks += 1;
             let asked = *self.chance.pick(running);
-            let Some(warning) = self.builds(asked).and_then(|builds| builds.unprotected) else { continue };
+            let Some(warning) = self.builds(asked).into_iter().find_map(|builds| builds.unprotected) else { continue };
             for node in self.machines.ids() {
                 let is_obstacle = !self.world.is_up(node) || self.launch(node).build != self.target;
                 // The operator wants the target. So it also replaces another executable that the warning advises to copy.

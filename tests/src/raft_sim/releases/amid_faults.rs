@@ -1,5 +1,7 @@
 //! An operator who deploys any build on any node at any time, and afterwards follows the advice of the nodes.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
@@ -7,6 +9,7 @@ use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 
 use super::checks::observe;
+use super::features::Kind;
 use super::operator::{Launch, MissedBuild, Operator, Signal, TICK};
 use super::shops::Build;
 
@@ -28,7 +31,9 @@ impl Operator<'_> {
                 self.restart_all(signal);
             } else if self.chance.happens(10_000) {
                 let build = *self.chance.pick(&Build::ALL);
-                if build != Build::Mixed || self.may_allow_mixed_builds(node) {
+                let must_stay_out =
+                    build == Build::Mixed || (build == Build::Moved && self.features.kind == Kind::OnDisk);
+                if !must_stay_out || self.stays_out_of_charge(node, build) {
                     self.restart(node, Launch::of(build), signal);
                 }
             } else if self.features.replaces_disks && self.chance.happens(15_000) && self.world.can_spare(node) {
@@ -47,11 +52,13 @@ impl Operator<'_> {
         *self.chance.pick(&others)
     }
 
-    /// Returns whether [`Build::Mixed`] stays out of charge if this node gets it. In charge, it allows mixed builds again, so
-    /// a changed rule would need a version, which these builds do not have.
-    fn may_allow_mixed_builds(&self, node: NodeId) -> bool {
+    /// Returns whether this build stays out of charge if this node gets it.
+    ///
+    /// In charge, [`Build::Mixed`] allows mixed builds again, so a changed rule would need a version, which these builds do not have. On
+    /// disk, [`Build::Moved`] could take charge of an open database, and no new member could then load its snapshots.
+    fn stays_out_of_charge(&self, node: NodeId, build: Build) -> bool {
         let others = Vec::from_iter(self.machines.ids().into_iter().filter(|other| *other != node));
-        !others.is_empty() && others.iter().all(|other| self.launch(*other).build != Build::Mixed)
+        !others.is_empty() && others.iter().all(|other| self.launch(*other).build != build)
     }
 
     /// Stops all nodes at once, and starts them with the target.
@@ -89,7 +96,7 @@ impl Operator<'_> {
     /// Does what the nodes advise until the target serves on all of them.
     pub(super) fn follow_advice(&mut self) -> Result<(), Violation> {
         // Giving up the last old voter again may ask for a second round, and so may a target that cannot load the state.
-        for _ in 0..4 {
+        for _ in 0..4 * self.features.shops {
             let mut ticks = 0;
             self.wait_for("advice_leads_out", |operator| {
                 operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
@@ -97,11 +104,12 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
-            let Some(MissedBuild { build, offers_replay }) = self.missed_build() else {
+            let Some(MissedBuild { build, shop, offers_replay }) = self.missed_build() else {
                 return self.wait_for_sale("cluster_serves");
             };
             // The other members could not load the state of such a replay.
-            let wants_replay = !self.features.is_unreadable(self.target) && self.chance.happens(300_000);
+            let wants_replay =
+                self.features.shops == 1 && !self.features.is_unreadable(self.target) && self.chance.happens(300_000);
             if wants_replay && offers_replay {
                 self.accept_replay_of(build)?;
                 continue;
@@ -109,18 +117,26 @@ impl Operator<'_> {
             if wants_replay {
                 self.try_replay_after_migration(build)?;
             }
-            self.start_once_more(build)?;
+            self.start_once_more(build, shop)?;
         }
         Err(self.violation("advice_leads_out"))
     }
 
-    fn start_once_more(&mut self, build: Build) -> Result<(), Violation> {
+    fn start_once_more(&mut self, build: Build, shop: usize) -> Result<(), Violation> {
         self.world.situations_mut().release_needed_old_build += 1;
         let with_data = Vec::from_iter(self.machines.ids().into_iter().filter(|node| !self.machines.is_joining(*node)));
         let node = *self.chance.pick(&with_data);
         let launch = self.launch(node);
         self.restart(node, Launch::of(build), Signal::Term);
-        self.wait_for("old_build_returns", |operator| operator.is_ready(node))?;
+        // The other groups of this node may wait for other builds.
+        let has_returned = Rc::new(Cell::new(false));
+        self.wait_for("old_build_returns", |operator| {
+            let answer = Rc::clone(&has_returned);
+            operator.spawn(node, async move |process| {
+                answer.set(process.build == build && process.is_shop_ready(shop).await);
+            });
+            has_returned.get() && operator.is_current(node)
+        })?;
         self.restart(node, launch, Signal::Term);
         Ok(())
     }
@@ -136,7 +152,7 @@ impl Operator<'_> {
         if self.has_halted_at_panic() {
             self.replay_with_corrected_build()?;
         }
-        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
+        let ledger = self.wait_for_ledger(0, "cluster_serves", |_| true)?;
         observe(|seen| seen.on_replay_ended(&ledger));
         Ok(())
     }

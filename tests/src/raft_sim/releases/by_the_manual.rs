@@ -9,6 +9,7 @@ use raft_simulator::Violation;
 
 use super::SNAPSHOT_ENTRIES;
 use super::checks::observe;
+use super::features::Kind;
 use super::ledger::{Ledger, has_receipt};
 use super::operator::{Launch, Operator, Signal};
 use super::shops::Build;
@@ -36,6 +37,8 @@ impl Operator<'_> {
                     self.follow_advice()?;
                 }
                 4 | 6 if can_spare_one && self.would_meet_flaw() => self.stall_at_flawed_migration(old)?,
+                4 | 6 if can_spare_one && self.features.kind == Kind::Entities => self.correct_partial_rollout(old)?,
+                4 if !can_spare_one && !self.features.kind.has_all_features() => self.stop_all_under_load()?,
                 4 if self.is_migrated => self.stall_at(Build::Second, "the earlier schema 0", old)?,
                 4 => self.stall_at(Build::Moved, "`sales`", old)?,
                 5 if can_spare_one => self.hold_canary(old, has_snapshots)?,
@@ -118,9 +121,7 @@ impl Operator<'_> {
         self.target = old;
         let node = self.any_node();
         self.restart(node, Launch::of(unfit), Signal::Term);
-        self.wait_for("stalled_rollout_names_the_cause", |operator| {
-            operator.builds(node).and_then(|builds| builds.not_ready).is_some_and(|why| why.contains(cause))
-        })?;
+        self.wait_for("stalled_rollout_names_the_cause", |operator| operator.why_unready(node, cause).is_some())?;
         for _ in 0..10 {
             if self.is_ready(node) {
                 return Err(self.violation("rollout_stalls"));
@@ -148,14 +149,14 @@ impl Operator<'_> {
         let first = self.orders.len() as u64;
         self.wait_for("old_build_serves", |_| observe(|seen| seen.sold.range(first..).count() >= 80))?;
         for node in canaries {
-            if self.builds(*node).is_none_or(|builds| builds.in_charge != Some(old.name())) {
+            if !self.all_builds(*node, |builds| builds.in_charge == Some(old.name())) {
                 return Err(self.violation("switch_is_held"));
             }
             if has_snapshots {
                 self.wait_for("standby_has_bounded_disk", |operator| {
-                    let status = operator.process(*node).map(|process| process.admin.status());
-                    status
-                        .is_some_and(|its| its.last_log_index.get() < its.first_log_index.get() + 2 * SNAPSHOT_ENTRIES)
+                    let Some(process) = operator.process(*node) else { return false };
+                    let mut statuses = process.members().map(|member| member.status());
+                    statuses.all(|its| its.last_log_index.get() < its.first_log_index.get() + 2 * SNAPSHOT_ENTRIES)
                 })?;
             }
         }
@@ -170,7 +171,7 @@ impl Operator<'_> {
         let name = Some(self.target.name());
         self.wait_for("rollout_ends", |operator| {
             canaries.iter().for_each(|node| operator.accept_loss_of_coupons(*node));
-            operator.builds(nodes[0]).is_some_and(|builds| builds.in_charge == name)
+            operator.all_builds(nodes[0], |builds| builds.in_charge == name)
         })?;
         self.roll_out_rest(&nodes[canaries.len()..])
     }
@@ -195,15 +196,25 @@ impl Operator<'_> {
         self.wait_for_target("rollout_ends")
     }
 
-    /// Ends the orders, and checks that each one has fired its timer, sent its receipt and reached the watchers. Returns the last state.
-    pub(super) fn check_waiting_work(&mut self) -> Result<Ledger, Violation> {
+    /// Ends the orders, and checks that each one has fired its timer, sent its receipt and reached the watchers. Returns the last states.
+    pub(super) fn check_waiting_work(&mut self) -> Result<Vec<Ledger>, Violation> {
         self.takes_orders = false;
         // Every call has ended by then.
         (0..55).try_for_each(|_| self.pause())?;
-        let ledger = self.wait_for_ledger("timers_fire_once", Ledger::has_no_waiting_timer)?;
-        observe(|seen| seen.check_complete_ledger(&ledger));
+        (0..self.features.shops).map(|shop| self.check_waiting_work_of(shop)).collect()
+    }
+
+    fn check_waiting_work_of(&mut self, shop: usize) -> Result<Ledger, Violation> {
+        let ledger = self.wait_for_ledger(shop, "timers_fire_once", Ledger::has_no_waiting_timer)?;
+        observe(|seen| seen.check_complete_ledger(shop, &ledger));
+        if !ledger.has_no_waiting_message() {
+            self.wait_for_ledger(shop, "messages_arrive", Ledger::has_no_waiting_message)?;
+        }
         self.pause()?;
         self.wait_for_watchers()?;
+        if !self.features.kind.has_all_features() {
+            return Ok(ledger);
+        }
         self.wait_for("receipts_are_delivered", |_| {
             observe(|seen| ledger.sales.iter().all(|sale| !has_receipt(sale.id) || seen.receipts.contains(&sale.id)))
         })?;
@@ -211,22 +222,24 @@ impl Operator<'_> {
     }
 
     pub(super) fn end_with_restore_or_mixed_builds(&mut self) -> Result<(), Violation> {
-        if self.chance.happens(500_000) {
+        if self.features.kind == Kind::Actor && self.chance.happens(500_000) {
             return self.restore_with_later_build();
         }
         self.takes_orders = true;
         let launch = Launch { allows_mixed_builds: true, ..Launch::of(self.target) };
         self.replace_in_turn(Signal::Term, &launch)?;
         self.wait_for("operator_can_allow_mixed_builds", |operator| {
-            operator.machines.ids().into_iter().all(|node| operator.is_ready(node) && operator.builds(node).is_none())
+            operator.machines.ids().into_iter().all(|node| operator.is_ready(node) && operator.builds(node).is_empty())
         })?;
         self.wait_for_sale("cluster_serves")?;
         self.check_last_state()
     }
 
     fn check_last_state(&mut self) -> Result<(), Violation> {
-        let ledger = self.wait_for_ledger("cluster_serves", |_| true)?;
-        observe(|seen| seen.check_ledger_in_full(&ledger));
+        for shop in 0..self.features.shops {
+            let ledger = self.wait_for_ledger(shop, "cluster_serves", |_| true)?;
+            observe(|seen| seen.check_ledger_in_full(&ledger));
+        }
         self.wait_for_watchers()?;
         self.pause()
     }

@@ -6,6 +6,25 @@ use raft_simulator::SimRng;
 
 use super::migrations::{FlawKind, MigrationFlaw};
 use super::shops::Build;
+use crate::raft_sim::RunConfig;
+
+/// Where the program keeps its state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Kind {
+    #[default]
+    Actor,
+    OnDisk,
+    /// Each of several groups has the actor.
+    Groups,
+    Entities,
+}
+
+impl Kind {
+    /// Returns whether the shops are the actor, which has receipts, coupons, a feed and a nested actor.
+    pub(super) fn has_all_features(self) -> bool {
+        matches!(self, Self::Actor | Self::Groups)
+    }
+}
 
 /// The executables of the founders.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -20,6 +39,10 @@ pub(super) enum Beginning {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Features {
+    pub(super) kind: Kind,
+    /// The number of shops. Each has a group or a shard of its own, and only the first one gets tips and watchers.
+    pub(super) shops: usize,
+    pub(super) voters: u64,
     pub(super) beginning: Beginning,
     /// Whether a member is down while the first build is to take charge.
     pub(super) has_absent_member: bool,
@@ -56,6 +79,9 @@ impl Features {
         let can_notice_flaw = kind != FlawKind::DiffersOnEachNode || voters >= 3;
         let has_flaw = migrates && can_notice_flaw && chance.happens(600_000);
         Self {
+            kind: Kind::Actor,
+            shops: 1,
+            voters,
             migrates,
             migration_flaw: has_flaw.then_some(MigrationFlaw { kind, from_sales: *chance.pick(&[0, 30, 60, 100]) }),
             beginning: *chance.pick(&[Beginning::OneBuild, Beginning::MixedBuilds, Beginning::SeparateCompilations]),
@@ -72,6 +98,37 @@ impl Features {
             replaces_disks: chance.happens(700_000),
             handler_time: Duration::from_micros(*chance.pick(&[0, 500, 2_000])),
         }
+    }
+
+    /// Turns off the features that the kind of state of this run lacks.
+    pub(super) fn for_kind_of(self, run: &RunConfig) -> Self {
+        let with_simple_builds = Self { migrates: false, migration_flaw: None, unreadable_fee: None, ..self };
+        let plain = Self {
+            is_supervised: false,
+            panicking_fee: None,
+            has_nested_actor: false,
+            has_feed: false,
+            has_waiting_reads: false,
+            has_dates: false,
+            has_coupons: false,
+            ..with_simple_builds
+        };
+        if run.entities {
+            Self { kind: Kind::Entities, shops: 2 + usize::from(run.seed.is_multiple_of(3)), ..plain }
+        } else if run.on_disk {
+            Self { kind: Kind::OnDisk, ..plain }
+        } else if run.groups > 1 {
+            // The operator cannot add a new disk to several groups.
+            let shops = run.groups as usize;
+            Self { kind: Kind::Groups, shops, flips_bits: false, replaces_disks: false, ..with_simple_builds }
+        } else {
+            self
+        }
+    }
+
+    /// Returns the shop that gets the order with this id.
+    pub(super) fn shop_of(self, id: u64) -> usize {
+        id as usize % self.shops
     }
 
     /// Returns the builds that the operator may want in charge.

@@ -6,7 +6,8 @@ use serde::{Deserialize, Deserializer};
 
 use super::checks::observe;
 use super::operator::{Launch, Operator};
-use super::shops::{Build, Process};
+use super::process::Process;
+use super::shops::Build;
 
 /// Returns whether the build with this fee adds a note to this order.
 pub(super) fn writes_note(fee: u64, id: u64) -> bool {
@@ -44,8 +45,7 @@ impl Operator<'_> {
     }
 
     pub(super) fn has_failed_trial(&self, node: NodeId) -> bool {
-        let why = self.builds(node).and_then(|builds| builds.not_ready);
-        self.is_current(node) && why.is_some_and(|why| why.contains("failed its trial"))
+        self.is_current(node) && self.why_unready(node, "failed its trial").is_some()
     }
 
     /// Gives all nodes another build if the target cannot take charge. A trial that fails for no such reason is left to stall the run.

@@ -24,6 +24,8 @@ pub(super) enum Work {
     Call,
     Timer,
     Tip,
+    /// An entity gets the message about a sale.
+    Booking,
 }
 
 /// A run of a handler for the order or the tip with this id, in the build with this fee.
@@ -36,8 +38,8 @@ pub(super) struct Run {
 
 #[derive(Default)]
 pub(super) struct HandlerRuns {
-    /// The fee of the build that has really run the command at each index.
-    fees: BTreeMap<LogIndex, u64>,
+    /// The fee of the build that has really run the command at each index, in the group of each shop.
+    fees: BTreeMap<(usize, LogIndex), u64>,
     rehearsed: BTreeSet<(LogIndex, Run)>,
     /// The runs on a real state.
     pub(super) real: BTreeSet<Run>,
@@ -68,7 +70,7 @@ impl Run {
         let is_fatal = match self.work {
             Work::Call => features.has_fatal_call(self.id),
             Work::Timer => features.has_fatal_timer(self.id),
-            Work::Tip => false,
+            Work::Tip | Work::Booking => false,
         };
         if is_fatal && features.panicking_fee == Some(self.fee) {
             observe(|seen| {
@@ -92,12 +94,17 @@ impl Seen {
 
     fn on_real_run(&mut self, index: LogIndex, run: Run) {
         self.runs.real.insert(run);
-        let earlier = self.runs.fees.insert(index, run.fee);
+        let shop = match run.work {
+            Work::Call | Work::Timer => self.features.shop_of(run.id),
+            Work::Tip => 0,
+            Work::Booking => self.features.shop_of(run.id + 1),
+        };
+        let earlier = self.runs.fees.insert((shop, index), run.fee);
         if self.accepts_replay {
             return;
         }
         self.require(earlier.is_none_or(|fee| fee == run.fee), "command_has_one_build", || {
-            format!("entry {index} has run with the fees {earlier:?} and {}", run.fee)
+            format!("entry {index} of shop {shop} has run with the fees {earlier:?} and {}", run.fee)
         });
         // The rehearsal of another build says nothing about the panics of this one.
         let needs_rehearsal = self.features.is_supervised && earlier.is_none();

@@ -62,9 +62,20 @@ pub(super) struct Ledger {
     pub(super) booked_cents: u64,
     /// Whether the build that has answered stores cents.
     pub(super) is_migrated: bool,
+    /// The sales that another entity had got as messages before this read, if the shop is an entity.
+    pub(super) journal: Option<Vec<Sale>>,
 }
 
 impl Ledger {
+    pub(super) fn of_sales(sales: Vec<Sale>, fired: Vec<Sale>) -> Self {
+        let takings_cents = sales.iter().map(|sale| sale.fee * 100).sum();
+        Self { sales, fired, takings_cents, ..Self::default() }
+    }
+
+    pub(super) fn has_no_waiting_message(&self) -> bool {
+        self.journal.as_ref().is_none_or(|journal| journal.len() == self.sales.len())
+    }
+
     pub(super) fn has_no_waiting_timer(&self) -> bool {
         self.fired.len() == self.sales.len() && self.paid_out.len() == self.tips.len()
     }

@@ -60,7 +60,8 @@ impl Operator<'_> {
         if !self.features.migrates || self.is_migrated {
             return;
         }
-        let mut in_charge = self.machines.ids().into_iter().filter_map(|node| self.builds(node)?.in_charge);
+        let mut in_charge =
+            self.machines.ids().into_iter().flat_map(|node| self.builds(node)).filter_map(|its| its.in_charge);
         self.is_migrated = in_charge.any(|name| Build::MIGRATING.iter().any(|build| build.name() == name));
         self.world.situations_mut().release_migrated += u64::from(self.is_migrated);
     }
@@ -68,7 +69,7 @@ impl Operator<'_> {
     /// Returns whether a rollout of [`Build::Cents`] would certainly meet its flaw.
     pub(super) fn would_meet_flaw(&self) -> bool {
         let Some(flaw) = self.features.migration_flaw else { return false };
-        !self.is_migrated && observe(|seen| seen.known_sales) >= flaw.from_sales
+        !self.is_migrated && observe(|seen| seen.shops[0].known_sales) >= flaw.from_sales
     }
 
     /// Most voters get the build with the flawed migration. The old build goes on, and then they get it again.

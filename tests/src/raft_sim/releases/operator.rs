@@ -6,16 +6,17 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use raft_actor::HostBuilder;
 use raft_actor::consensus::NodeId;
 use raft_actor::handle::BuildStatus;
+use raft_actor::{HostBuilder, RaftAdmin};
 use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 
 use super::checks::observe;
-use super::features::{Beginning, Features};
+use super::features::{Beginning, Features, Kind};
 use super::ledger::{Ledger, Order};
-use super::shops::{self, Build, Process};
+use super::process::Process;
+use super::shops::{self, Build};
 use crate::raft_sim::mistakes::machines::Machines;
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -66,6 +67,8 @@ pub(super) enum Signal {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MissedBuild {
     pub(super) build: Build,
+    /// The shop whose group waits for it.
+    pub(super) shop: usize,
     /// Whether the new build could run its commands instead.
     pub(super) offers_replay: bool,
 }
@@ -106,20 +109,24 @@ impl<'a> Operator<'a> {
         };
         let servers = Rc::new(RefCell::new(BTreeMap::from_iter(world.ids().into_iter().map(server))));
         let of_program = Rc::clone(&servers);
+        let disks = BTreeMap::from_iter(world.ids().into_iter().map(|node| (node, world.disk(node))));
         let program = move |node, builder: HostBuilder| -> LocalBoxFuture<'static, _> {
             let servers = Rc::clone(&of_program);
             let launch = servers.borrow()[&node].next.clone();
+            observe(|seen| seen.started.insert(node, launch.build));
+            let disk = (features.kind == Kind::OnDisk).then(|| disks[&node].process());
             Box::pin(async move {
-                let process = Rc::new(shops::start(launch.configure(builder), launch.build).await?);
+                let process = Rc::new(shops::start(launch.configure(builder), launch.build, disk).await?);
                 servers.borrow_mut().entry(node).and_modify(|server| {
                     server.process = Some((Rc::downgrade(&process), launch));
                     server.is_ready = Rc::default();
                 });
-                let worker = process.client.deliver_receipts();
-                tokio::task::spawn_local(async move {
-                    let Some(end) = worker.await else { return };
-                    observe(|seen| seen.require(false, "worker_outlasts_a_switch", || format!("n{node}: {end}")));
-                });
+                for worker in process.shops.iter().map(|shop| shop.deliver_receipts()) {
+                    tokio::task::spawn_local(async move {
+                        let Some(end) = worker.await else { return };
+                        observe(|seen| seen.require(false, "worker_outlasts_a_switch", || format!("n{node}: {end}")));
+                    });
+                }
                 let host = process.host.clone();
                 tokio::task::spawn_local(async move { process.host.stopped().await });
                 Ok(host)
@@ -146,8 +153,20 @@ impl<'a> Operator<'a> {
         self.servers.borrow()[&node].process.as_ref().and_then(|(process, _)| process.upgrade())
     }
 
-    pub(super) fn builds(&self, node: NodeId) -> Option<BuildStatus> {
-        self.process(node)?.admin.status().builds.as_deref().cloned()
+    /// Returns what a node's members say about the builds.
+    pub(super) fn builds(&self, node: NodeId) -> Vec<BuildStatus> {
+        let Some(process) = self.process(node) else { return Vec::new() };
+        (0..self.features.shops).filter_map(|shop| process.builds(shop)).collect()
+    }
+
+    /// Returns whether a node has a member for each shop, and all of them have the `wanted` status.
+    pub(super) fn all_builds(&self, node: NodeId, wanted: impl Fn(&BuildStatus) -> bool) -> bool {
+        self.builds(node).iter().filter(|builds| wanted(builds)).count() == self.features.shops
+    }
+
+    /// Returns a reason with these words, for which one of a node's members is not ready.
+    pub(super) fn why_unready(&self, node: NodeId, words: &str) -> Option<String> {
+        self.builds(node).into_iter().filter_map(|builds| builds.not_ready).find(|why| why.contains(words))
     }
 
     pub(super) fn launch(&self, node: NodeId) -> Launch {
@@ -164,10 +183,7 @@ impl<'a> Operator<'a> {
     pub(super) fn is_ready(&mut self, node: NodeId) -> bool {
         let is_ready = Rc::clone(&self.servers.borrow()[&node].is_ready);
         let was_ready = is_ready.get();
-        self.spawn(node, async move |process| {
-            let is_unready = || process.admin.status().builds.as_ref().is_some_and(|builds| builds.not_ready.is_some());
-            is_ready.set(!is_unready() && process.admin.read_barrier().await.is_ok() && !is_unready());
-        });
+        self.spawn(node, async move |process| is_ready.set(process.is_ready().await));
         was_ready && self.is_current(node)
     }
 
@@ -175,10 +191,9 @@ impl<'a> Operator<'a> {
     pub(super) fn has_reached_target(&mut self) -> bool {
         let name = self.target.name();
         let serves =
-            |builds: BuildStatus| !builds.is_standby && builds.own == name && builds.in_charge == Some(builds.own);
+            |builds: &BuildStatus| !builds.is_standby && builds.own == name && builds.in_charge.as_ref() == Some(&name);
         let nodes = self.machines.ids();
-        let count =
-            nodes.iter().filter(|node| self.is_ready(**node) && self.builds(**node).is_some_and(serves)).count();
+        let count = nodes.iter().filter(|node| self.is_ready(**node) && self.all_builds(**node, serves)).count();
         count == nodes.len()
     }
 
@@ -224,10 +239,9 @@ impl<'a> Operator<'a> {
 
     /// Restarts a node with the first build if it asks for that, because going back gives up the coupons.
     pub(super) fn accept_loss_of_coupons(&mut self, node: NodeId) {
-        let advice = self.builds(node).and_then(|builds| builds.not_ready).unwrap_or_default();
+        let advice = self.why_unready(node, "`coupon`").unwrap_or_default();
         let mut launch = self.launch(node);
         if let Some(name) = name_after(&advice, BEFORE_LOSS)
-            && advice.contains("`coupon`")
             && launch.build == Build::First
             && self.is_current(node)
             && launch.accepts.insert(name)
@@ -239,13 +253,18 @@ impl<'a> Operator<'a> {
 
     /// Returns what to do, if a node says that only the build in charge knows the last results.
     pub(super) fn missed_build(&self) -> Option<MissedBuild> {
-        let mut advices = self.machines.ids().into_iter().filter_map(|node| self.builds(node)?.waits_for);
+        (0..self.features.shops).find_map(|shop| self.missed_build_of(shop))
+    }
+
+    fn missed_build_of(&self, shop: usize) -> Option<MissedBuild> {
+        let mut advices =
+            self.machines.ids().into_iter().filter_map(|node| self.process(node)?.builds(shop)?.waits_for);
         advices.find_map(|advice| {
             let replay = name_after(&advice, BEFORE_REPLAY);
             let offers_replay = replay.is_some();
             let name = replay.or_else(|| name_after(&advice, BEFORE_RESTART))?;
             let build = Build::ALL.into_iter().chain(Build::MIGRATING).find(|build| build.name() == name)?;
-            Some(MissedBuild { build, offers_replay })
+            Some(MissedBuild { build, shop, offers_replay })
         })
     }
 
@@ -255,15 +274,18 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Waits until the first order is answered after this call.
+    /// Waits until each shop has answered an order that begins after this call.
     pub(super) fn wait_for_sale(&mut self, invariant: &'static str) -> Result<(), Violation> {
         let first = self.orders.len() as u64;
-        self.wait_for(invariant, |_| observe(|seen| seen.sold.range(first..).next().is_some()))
+        let features = self.features;
+        let has_sold = |shop| observe(|seen| seen.sold.range(first..).any(|(id, _)| features.shop_of(*id) == shop));
+        self.wait_for(invariant, |_| (0..features.shops).all(has_sold))
     }
 
     /// Waits until a read that begins after this call returns a ledger with the `wanted` content.
     pub(super) fn wait_for_ledger(
         &mut self,
+        shop: usize,
         invariant: &'static str,
         wanted: impl Fn(&Ledger) -> bool,
     ) -> Result<Ledger, Violation> {
@@ -272,7 +294,7 @@ impl<'a> Operator<'a> {
             let node = operator.any_node();
             let answer = Rc::clone(&read);
             operator.spawn(node, async move |process| {
-                let ledger = read_and_check(node, &process).await;
+                let ledger = read_and_check(node, shop, &process).await;
                 answer.replace_with(|earlier| ledger.or(earlier.take()));
             });
             read.borrow().as_ref().is_some_and(&wanted)
@@ -295,7 +317,8 @@ impl<'a> Operator<'a> {
         };
         let was_sold = observe(|seen| seen.sold.contains_key(&order.id));
         let callee = observe(|seen| seen.callee(node));
-        self.spawn(node, async move |process| match process.client.order(order).await {
+        let shop = self.features.shop_of(order.id);
+        self.spawn(node, async move |process| match process.shops[shop].order(order).await {
             Ok(sale) => observe(|seen| seen.on_sale(node, order, sale)),
             Err(error) => observe(|seen| seen.on_failed_order(callee, order, was_sold, &error)),
         });
@@ -308,7 +331,7 @@ impl<'a> Operator<'a> {
         self.tips += 1;
         let callee = observe(|seen| seen.callee(node));
         self.spawn(node, async move |process| {
-            let outcome = process.client.give_tip(id).await;
+            let outcome = process.shops[0].give_tip(id).await;
             observe(|seen| seen.on_tip(callee, id, next_order, outcome));
         });
     }
@@ -323,9 +346,13 @@ impl<'a> Operator<'a> {
         }
         self.keep_watching();
         self.look_for_migration();
+        if self.features.kind == Kind::Entities {
+            self.look_for_rollbacks();
+        }
         if self.chance.happens(300_000) {
             let node = self.any_node();
-            self.spawn(node, async move |process| drop(read_and_check(node, &process).await));
+            let shop = self.features.shop_of(self.orders.len() as u64);
+            self.spawn(node, async move |process| drop(read_and_check(node, shop, &process).await));
         }
         for node in self.machines.ids() {
             if self.world.is_lost(node) {
@@ -335,7 +362,7 @@ impl<'a> Operator<'a> {
         }
         for change in self.machines.due_changes(self.world) {
             let asked = self.any_node();
-            self.spawn(asked, async move |process| change.request(&process.host, None).await);
+            self.spawn(asked, async move |process| change.request(&process.host, process.entities.as_ref()).await);
         }
         // The next step of the operator then meets calls that are under way.
         self.world.run_for(TICK - Duration::from_millis(1))?;
@@ -363,30 +390,33 @@ impl<'a> Operator<'a> {
 
     /// Returns a violation that describes all members.
     pub(super) fn violation(&self, invariant: &'static str) -> Violation {
-        let describe = |node| {
-            let Some(status) = self.process(node).map(|process| process.admin.status()) else {
-                return format!("n{node} is down");
-            };
+        let describe_member = |node, member: RaftAdmin| {
+            let status = member.status();
             let halt = status.cannot_apply.as_ref().map(|halt| &halt.reason);
             let indexes = [status.snapshot_index, status.last_applied, status.commit_index, status.last_log_index];
             format!(
-                "n{node} is {:?} at {:?}, halt {halt:?}, {:?}",
+                "n{node} in group {} is {:?} at {:?}, halt {halt:?}, {:?}",
+                member.group(),
                 status.role,
                 indexes.map(|at| at.get()),
                 status.builds
             )
+        };
+        let describe = |node| match self.process(node) {
+            Some(process) => Vec::from_iter(process.members().map(|member| describe_member(node, member))).join("; "),
+            None => format!("n{node} is down"),
         };
         let members = Vec::from_iter(self.machines.ids().into_iter().map(describe));
         Violation { invariant, node: None, what: format!("the target is {:?}; {}", self.target, members.join("; ")) }
     }
 }
 
-async fn read_and_check(node: NodeId, process: &Process) -> Option<Ledger> {
-    let known_sales = observe(|seen| seen.known_sales);
+async fn read_and_check(node: NodeId, shop: usize, process: &Process) -> Option<Ledger> {
+    let known_sales = observe(|seen| seen.shops[shop].known_sales);
     let was_migrated = observe(|seen| seen.has_shown_cents);
-    let ledger = process.client.ledger().await?;
+    let ledger = process.shops[shop].ledger().await?;
     observe(|seen| seen.check_money(node, &ledger, was_migrated));
-    observe(|seen| seen.on_ledger(node, &ledger, known_sales));
+    observe(|seen| seen.on_ledger(node, shop, &ledger, known_sales));
     Some(ledger)
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The [features](super::features) of the run decide whether it also draws tickets, fills a feed, and uses its nested actor, the books.
 
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::FutureExt;
@@ -9,20 +10,24 @@ use futures_util::future::{LocalBoxFuture, ready};
 use futures_util::stream::BoxStream;
 use raft_actor::client::FollowError;
 use raft_actor::collections::{FeedEvent, StateMap};
+use raft_actor::internal::disk::Disk;
 use raft_actor::nested::Tell;
 use raft_actor::prelude::*;
-use raft_actor::{HostBuilder, RaftAdmin, RaftHost, ReadError, StartError, WriteError};
+use raft_actor::{GroupError, GroupOptions, HostBuilder, RaftHost, ReadError, StartError};
 use serde::{Deserialize, Serialize};
 
+use super::call_error::CallError;
 use super::checks::observe;
-use super::features::Features;
+use super::features::{Features, Kind};
 use super::flaws::{read_notes, writes_note};
 use super::handler_runs::{CloneMark, Run, Work};
 use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
 use super::migrations::to_cents;
+use super::process::{Client, Process, group_of};
+use super::{disk_shop, entity_shops};
 use crate::raft_sim::mistakes::workers;
 
-const TIMER_DELAY: Duration = Duration::from_millis(200);
+pub(super) const TIMER_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Build {
@@ -74,25 +79,6 @@ impl Build {
     }
 }
 
-pub(super) trait Client {
-    fn order(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>>;
-    /// Calls the nested actor.
-    fn give_tip(&self, id: u64) -> LocalBoxFuture<'_, Result<(), WriteError>>;
-    fn ledger(&self) -> LocalBoxFuture<'_, Option<Ledger>>;
-    /// Waits for the sale at this position, in the nested actor if the run has one.
-    fn await_sale(&self, position: usize) -> LocalBoxFuture<'_, Result<Option<Sale>, ReadError>>;
-    fn follow_sales(&self, after: LogIndex) -> BoxStream<'static, Result<FeedEvent<Sale>, FollowError<ReadError>>>;
-    /// Runs a worker, and says why it has ended before its host.
-    fn deliver_receipts(&self) -> LocalBoxFuture<'static, Option<String>>;
-}
-
-pub(super) struct Process {
-    pub(super) build: Build,
-    pub(super) host: RaftHost,
-    pub(super) admin: RaftAdmin,
-    pub(super) client: Box<dyn Client>,
-}
-
 fn features() -> Features {
     observe(|seen| seen.features)
 }
@@ -105,6 +91,35 @@ fn record(run: Run, position: usize, mark: &CloneMark, ctx: &mut ApplyContext<'_
         Ticket(date.as_micros() as u64, ctx.random().u64())
     });
     Sale { id: run.id, fee: run.fee, position, ticket }
+}
+
+fn group_options() -> GroupOptions {
+    GroupOptions::default().founders((1..=features().voters).map(|node| (node, format!("sim:{node}"))))
+}
+
+fn to_start_error(error: GroupError) -> StartError {
+    match error {
+        GroupError::Start(error) => error,
+        _ => StartError::Crashed,
+    }
+}
+
+/// Stops the host when one of its groups stops, so that the next process opens that group again.
+fn process_of_host(build: Build, host: RaftHost, shops: Vec<Box<dyn Client>>) -> Result<Process, StartError> {
+    let members = host.admins();
+    if members.len() < shops.len() {
+        return Err(StartError::Crashed);
+    }
+    for member in &members {
+        let stopped = member.stopped();
+        let host = host.clone();
+        tokio::task::spawn_local(async move {
+            stopped.await;
+            host.shutdown().await;
+        });
+    }
+    let first = members.into_iter().find(|member| member.group() == group_of(0)).ok_or(StartError::Crashed)?;
+    Ok(Process::of_groups(build, host, first, shops))
 }
 
 /// Defines one build. Its builder turns supervision on, which is the same as the default of `#[replicated]`.
@@ -195,6 +210,7 @@ macro_rules! build {
                         takings_cents: self.takings * 100 / UNITS_PER_EURO,
                         booked_cents: self.books.sum * 100 / UNITS_PER_EURO,
                         is_migrated: Build::$build.stores_cents(),
+                        journal: None,
                     }
                 }
 
@@ -245,14 +261,14 @@ macro_rules! build {
             }
 
             impl Client for RaftHandle<Shop> {
-                fn order(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, WriteError>> {
+                fn order(&self, order: Order) -> LocalBoxFuture<'_, Result<Sale, CallError>> {
                     let buy = shop::Buy { id: order.id $(, $coupon: order.has_coupon)? };
                     let key = order.has_key.then(|| order.id.to_string());
                     Box::pin(async move { Ok(self.once(key).call(buy).await?.sale) })
                 }
 
-                fn give_tip(&self, id: u64) -> LocalBoxFuture<'_, Result<(), WriteError>> {
-                    self.books().tip(id)
+                fn give_tip(&self, id: u64) -> LocalBoxFuture<'_, Result<(), CallError>> {
+                    Box::pin(async move { Ok(self.books().tip(id).await?) })
                 }
 
                 fn ledger(&self) -> LocalBoxFuture<'_, Option<Ledger>> {
@@ -281,8 +297,17 @@ macro_rules! build {
             }
 
             pub(super) async fn start(builder: HostBuilder, build: Build) -> Result<Process, StartError> {
-                let (host, raft) = builder.start_and_show_host(Shop::default()).await?;
-                Ok(Process { build, host, admin: raft.admin(), client: Box::new(raft) })
+                if features().kind == Kind::Actor {
+                    let (host, raft) = builder.start_and_show_host(Shop::default()).await?;
+                    return Ok(Process::of_groups(build, host, raft.admin(), vec![Box::new(raft)]));
+                }
+                let host = builder.start_host().await?;
+                let mut shops: Vec<Box<dyn Client>> = Vec::new();
+                for shop in 0..features().shops {
+                    let opened = host.open_or_create_group(group_of(shop), Shop::default(), group_options()).await;
+                    shops.push(Box::new(opened.map_err(to_start_error)?));
+                }
+                process_of_host(build, host, shops)
             }
         }
     };
@@ -330,7 +355,12 @@ mod migrating {
     }
 }
 
-pub(super) async fn start(mut builder: HostBuilder, build: Build) -> Result<Process, StartError> {
+/// `disk` is the one of this process, if the state is on disk.
+pub(super) async fn start(
+    mut builder: HostBuilder,
+    build: Build,
+    disk: Option<Arc<dyn Disk>>,
+) -> Result<Process, StartError> {
     builder = builder.executable(build as u64);
     if build == Build::Mixed {
         builder = builder.allow_mixed_builds();
@@ -338,5 +368,13 @@ pub(super) async fn start(mut builder: HostBuilder, build: Build) -> Result<Proc
     if features().is_supervised {
         builder = builder.supervised();
     }
-    if features().has_dates { dated::start(builder, build).await } else { undated::start(builder, build).await }
+    if let Some(disk) = disk {
+        disk_shop::start(builder, build, disk).await
+    } else if features().kind == Kind::Entities {
+        entity_shops::start(builder, build).await
+    } else if features().has_dates {
+        dated::start(builder, build).await
+    } else {
+        undated::start(builder, build).await
+    }
 }

@@ -54,7 +54,7 @@ impl Operator<'_> {
         let following = Rc::new(());
         observe(|seen| seen.watchers.following = Rc::downgrade(&following));
         self.spawn(node, async move |process| {
-            let mut events = process.client.follow_sales(observe(|seen| seen.watchers.after));
+            let mut events = process.shops[0].follow_sales(observe(|seen| seen.watchers.after));
             let mut last_fee = None;
             let end = loop {
                 match events.next().await {
@@ -76,11 +76,11 @@ impl Operator<'_> {
         let node = self.any_node();
         let next_order = self.orders.len() as u64;
         let ahead = self.chance.between(0..=SALES_AHEAD_MAX) as usize;
-        let known_sales = observe(|seen| seen.known_sales);
+        let known_sales = observe(|seen| seen.shops[0].known_sales);
         let position = Rc::new(known_sales + ahead);
         observe(|seen| seen.watchers.waits.push(Rc::downgrade(&position)));
-        let in_charge = self.builds(node).and_then(|builds| builds.in_charge);
-        self.spawn(node, async move |process| match process.client.await_sale(*position).await {
+        let in_charge = self.process(node).and_then(|process| process.builds(0)?.in_charge);
+        self.spawn(node, async move |process| match process.shops[0].await_sale(*position).await {
             Ok(sale) => {
                 let now_in_charge = process.admin.status().builds.as_ref().and_then(|builds| builds.in_charge.clone());
                 let has_switched = in_charge.zip(now_in_charge).is_some_and(|(before, now)| before != now);
@@ -92,7 +92,7 @@ impl Operator<'_> {
 
     /// Waits until the feed and the waiting reads have delivered all sales that any client knows of at this moment.
     pub(super) fn wait_for_watchers(&mut self) -> Result<(), Violation> {
-        let known_sales = observe(|seen| seen.known_sales);
+        let known_sales = observe(|seen| seen.shops[0].known_sales);
         let is_due = |wait: &Weak<usize>| wait.upgrade().is_some_and(|position| *position < known_sales);
         self.wait_for("waiting_read_wakes_or_fails", |_| observe(|seen| !seen.watchers.waits.iter().any(is_due)))?;
         if !self.features.has_feed {
