@@ -89,7 +89,7 @@ fn leader_with_unreadable_log_is_replaced() {
 #[test]
 fn sole_voter_with_damage_advises_backup() {
     run_script_on(&uncached_cluster(1).joiners(1), |sim| {
-        sim.await_leader()?;
+        await_first_switch(sim)?;
         write_long_lines(sim)?;
         restart(sim, 1);
         sim.await_leader()?;

@@ -34,7 +34,7 @@ fn replace_build(sim: &mut Script, id: u64, version: u32) -> ScriptResult {
 /// The simulator's checker also verifies that all members see the same version at each command.
 #[test]
 fn version_is_used_once_all_members_support_it() {
-    run_script(3, |sim| {
+    run_script_on(&cluster_of(3, 0).allow_mixed_builds(), |sim| {
         begin_with_version_1(sim)?;
         for id in [3, 2, 1] {
             // A server that has restarted applies its log again, and so gets to version 1 a moment later.
@@ -52,7 +52,7 @@ fn version_is_used_once_all_members_support_it() {
 /// would stop applying entries.
 #[test]
 fn absent_member_holds_version_back() {
-    run_script(3, |sim| {
+    run_script_on(&cluster_of(3, 0).allow_mixed_builds(), |sim| {
         begin_with_version_1(sim)?;
         sim.crash(3);
         replace_build(sim, 2, 2)?;
@@ -71,7 +71,7 @@ fn absent_member_holds_version_back() {
 /// differently from the others. As a follower it is still useful.
 #[test]
 fn downgraded_member_stops_applying_until_upgraded() {
-    run_script(3, |sim| {
+    run_script_on(&cluster_of(3, 0).allow_mixed_builds(), |sim| {
         begin_with_version_1(sim)?;
         write(sim, 1, "under version 1")?;
         replace_build(sim, 3, 0)?;

@@ -166,7 +166,8 @@ fn torn_tail_is_cut_and_server_continues() {
 /// others continue.
 #[test]
 fn server_with_possibly_lost_vote_refuses_to_start() {
-    run_led_by_1(3, |sim| {
+    // The snapshot after a switch would write the vote again.
+    run_led_by_1_on(&cluster_of(3, 0).allow_mixed_builds(), |sim| {
         write_many(sim, 1, 1)?;
         sim.run_for(ms(500))?;
         assert!(sim.damage_disk(3), "a bit flips");

@@ -95,7 +95,8 @@ fn overwriting_one_value_never_fills_disk() {
     {
         run_on_disks(segments, 1, |sim| {
             overwrite(sim, 1_000)?;
-            sim.run_for(Duration::from_secs(3))?;
+            // The last snapshot comes when the node has been quiet for a while.
+            sim.run_for(Duration::from_secs(30))?;
             let taken = sim.situations().snapshot_taken;
             sim.require(taken <= segments.len() as u64 * 1_100_000 / (SEGMENT / 8), "each snapshot frees some log")?;
             sim.run_for(Duration::from_secs(100))?;
@@ -110,7 +111,8 @@ fn overwriting_one_value_never_fills_disk() {
 
 #[test]
 fn large_disk_causes_no_snapshot() {
-    assert_eq!(run_on_disks(&[100], 1, |sim| overwrite(sim, 1_000)).situations.snapshot_taken, 0);
+    let report = run_on_disks(&[100], 1, |sim| overwrite(sim, 1_000));
+    assert_eq!(report.situations.snapshot_taken, 1, "only the first switch causes one");
 }
 
 /// The few entries of the idle groups are in the oldest segment, and are not worth a snapshot.

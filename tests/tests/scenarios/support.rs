@@ -60,7 +60,7 @@ pub(crate) fn run_script_on(
     cluster.run_script(7, script).unwrap_or_else(|failure| panic!("{failure}"))
 }
 
-/// Runs a script with this number of servers, after server 1 was elected and all have applied its log.
+/// Runs a script with this number of servers, after server 1 was elected, has put its build in charge, and all have applied its log.
 pub(crate) fn run_led_by_1(nodes: u64, script: impl FnOnce(&mut Script) -> ScriptResult + Send) -> Report {
     run_led_by_1_on(&cluster_of(nodes, 0), script)
 }
@@ -69,7 +69,23 @@ pub(crate) fn run_led_by_1_on(
     cluster: &SimCluster<Journal>,
     script: impl FnOnce(&mut Script) -> ScriptResult + Send,
 ) -> Report {
-    run_script_on(cluster, |sim| elect_and_converge(sim, 1).and_then(|()| script(sim)))
+    run_script_on(cluster, |sim| {
+        elect(sim, 1)?;
+        await_first_switch(sim)?;
+        await_converged(sim)?;
+        script(sim)
+    })
+}
+
+/// Waits until a build is in charge, unless the cluster allows mixed builds. So that entry does not come amid a script.
+pub(crate) fn await_first_switch<S: StateMachine>(sim: &mut Sim<S>) -> ScriptResult {
+    sim.run_for(ms(1))?;
+    sim.expect("a build is in charge", |sim| {
+        let leader = sim.leader().and_then(|leader| sim.status(leader));
+        leader.is_some_and(|status| status.builds.as_ref().is_none_or(|builds| builds.in_charge.is_some()))
+    })?;
+    // Each member takes a snapshot after a switch.
+    sim.run_for(ms(20))
 }
 
 /// Makes `id` begin an election, before any other server does. It repeats its pre-vote until the others have not heard
@@ -153,10 +169,15 @@ pub(crate) fn read_result(sim: &Script, ticket: ScriptRequestId) -> Option<Vec<S
     }
 }
 
-/// Returns the term of each entry in the durable log of a server.
+/// Returns the term of each entry in the durable log of a server, and 0 for each entry that a snapshot has replaced.
 pub(crate) fn durable_terms(sim: &Script, node: u64) -> Vec<u64> {
     let disk = sim.durable(node).expect("the log is intact");
-    disk.state(1.into()).entries().map(|record| record.position.term.get()).collect()
+    let mut terms = Vec::new();
+    for record in disk.state(1.into()).entries() {
+        terms.resize(record.position.index.get() as usize - 1, 0);
+        terms.push(record.position.term.get());
+    }
+    terms
 }
 
 pub(crate) fn is_link(envelope: &Envelope, from: u64, to: u64) -> bool {

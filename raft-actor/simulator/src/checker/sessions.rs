@@ -26,6 +26,8 @@ const VERSION: u8 = 2;
 const PREAMBLE: u8 = 3;
 /// From this revision on, no command shortens a session: a delayed copy of the first one relies on the lifetime that it was granted.
 const KEEPS_LIFETIMES: u32 = 5;
+/// The first byte of an entry that puts a build in charge, and contains no command.
+const SWITCH: u8 = 8;
 /// The first byte of an entry that contains a date and a seed, and no command.
 const DATE: u8 = 9;
 /// Flag: the command may open its session.
@@ -85,8 +87,8 @@ pub(super) struct ExpectedSessions {
     written: BTreeMap<(LogIndex, Term), SessionHeader>,
     /// Entries in some log that contain a version of commands.
     versions: BTreeSet<LogPosition>,
-    /// Entries in some log that contain a date.
-    dates: BTreeSet<LogPosition>,
+    /// Entries in some log that contain a date or a switch.
+    dates_and_switches: BTreeSet<LogPosition>,
     /// Entries in some log that name [`KEEPS_LIFETIMES`] or a later revision, and the index of the first committed one.
     late_revisions: BTreeSet<LogPosition>,
     keeps_lifetimes_after: Option<LogIndex>,
@@ -160,8 +162,8 @@ impl ExpectedSessions {
         let LogPosition { term, index } = entry.position;
         if command.first() == Some(&VERSION) {
             self.versions.insert(entry.position);
-        } else if command.first() == Some(&DATE) {
-            self.dates.insert(entry.position);
+        } else if matches!(command.first(), Some(&(DATE | SWITCH))) {
+            self.dates_and_switches.insert(entry.position);
         }
         if revision_of(command) >= Some(KEEPS_LIFETIMES) {
             self.late_revisions.insert(entry.position);
@@ -211,7 +213,7 @@ impl ExpectedSessions {
         let is_later = |((index, _), _): &(&(LogIndex, Term), &SessionHeader)| *index > through;
         let (written, committed): (Vec<_>, Vec<_>) = every.iter().partition(is_later);
         let versions = std::mem::take(&mut self.versions).into_iter().filter(|at| kept.contains(at)).collect();
-        let dates = self.dates.intersection(kept).copied().collect();
+        let dates_and_switches = self.dates_and_switches.intersection(kept).copied().collect();
         let late_revisions: BTreeSet<_> = self.late_revisions.intersection(kept).copied().collect();
         let keeps_lifetimes_after = late_revisions.iter().map(|at| at.index).filter(|index| *index <= through).min();
         let committed = committed.into_iter().map(|((index, _), numbered)| (*index, numbered.clone())).collect();
@@ -222,7 +224,7 @@ impl ExpectedSessions {
             written,
             every,
             versions,
-            dates,
+            dates_and_switches,
             late_revisions,
             keeps_lifetimes_after,
             ..Self::default()
@@ -323,7 +325,7 @@ impl ExpectedSessions {
     /// entry.
     pub(super) fn is_skipped(&self, position: LogPosition) -> bool {
         self.versions.contains(&position)
-            || self.dates.contains(&position)
+            || self.dates_and_switches.contains(&position)
             || self
                 .due
                 .get(&position.index)
