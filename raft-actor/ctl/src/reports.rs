@@ -114,6 +114,8 @@ pub(super) struct Builds {
     pub(super) single_serving_voter: Option<u64>,
     pub(super) not_ready: Option<String>,
     pub(super) too_large: Option<String>,
+    pub(super) is_on_disk: bool,
+    pub(super) needs_earlier_build: bool,
     pub(super) snapshot_ms: u64,
     pub(super) stop_timeout_ms: u64,
 }

@@ -219,6 +219,14 @@ fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
     rows.extend(not_ready.map(|reason| ("not ready", reason)));
     // During a rollout, the leader's text has the same advice.
     rows.extend(builds.too_large.clone().filter(|_| builds.waits_for.is_none()).map(|ways| ("next release", ways)));
+    if builds.needs_earlier_build {
+        let advice = "keep the old executable, because this database has no snapshot since the switch yet";
+        rows.push(("warning", advice.to_owned()));
+    }
+    if builds.is_on_disk {
+        rows.push(("stop", "the database only syncs, and takes no snapshot".to_owned()));
+        return rows;
+    }
     let Builds { snapshot_ms, stop_timeout_ms, .. } = builds;
     rows.push(("stop", format!("a snapshot takes about {snapshot_ms} of the {stop_timeout_ms} ms that it may take")));
     rows

@@ -1,5 +1,8 @@
 //! Decides what the call of a function does while the members run different builds.
 //!
+//! **Only a program that allows mixed builds needs this, or one before its first switch.** While a build is in charge, no member
+//! [may wait](raft_actor::internal::Nesting::may_await_snapshot) for another build, so each keeps the outcome of its own code.
+//!
 //! The log has the name of a function, and not its code. So if a function misses a column of a pending migration, a member that lacks
 //! that migration has other code, which may succeed. The leader's note says how many migrations the leader lists, and whether a connected
 //! member lists fewer. A function may have missed the schema if a statement does not compile, if rows do not parse, or if it panics. Its
@@ -62,11 +65,11 @@ impl Sqlite {
     /// Returns why all members refuse the calls among these statements, if they do. Fails if only this build cannot run the command.
     pub(crate) fn judge_build(
         &self,
-        ctx: &ApplyContext<'_>,
+        ctx: &mut ApplyContext<'_>,
         statements: &[Statement],
     ) -> Result<Option<String>, String> {
         let leader = self.settings.as_ref().and_then(|settings| settings.leader.as_ref()).unwrap_or(&self.own.engine);
-        self.own.engine.check_fits(leader)?;
+        self.own.engine.check_fits(leader).inspect_err(|reason| ctx.nesting.halt_for_other_engine(reason.clone()))?;
         let mut calls = statements.iter().filter_map(Statement::as_call);
         let refusal = calls.clone().find_map(|(name, arguments)| match leader.functions.get(name) {
             _ if !old_rules::has_functions(ctx.revision()) => Some(

@@ -46,7 +46,8 @@ const DEFERRED_MAX: usize = 64;
 
 /// A SQLite database as a state machine. A command runs all its statements or none, and a query runs one that only reads.
 ///
-/// To run Rust inside a transaction, use a [`Function`].
+/// To run Rust inside a transaction, use a [`Function`]. A database with a function runs
+/// [one build at a time](raft_actor::manual::guide::databases#releases), and so does any state machine that contains this one.
 ///
 /// A state machine that contains this one must pass on `version`, `reader`, `digest`, `frees_space` and `on_disk`. If it implements
 /// [`OnDisk`] itself, it must pass on all methods: without preambles, its group keeps the rules of version 0.1.2. Each of its commands
@@ -191,8 +192,8 @@ impl Sqlite {
         if let Some(table) = function.hash_table() {
             crate::log::warn!(
                 "the function {name} takes {table}, whose order differs between members. If its writes or its result depend on that order, \
-                 the members diverge. Another order is a changed rule, so add a function with another name that takes a BTreeMap or a \
-                 BTreeSet, and tie it to a new migration; see docs/guide/DATABASES.md#adding-or-changing-a-function"
+                 the members diverge. Take a BTreeMap or a BTreeSet instead. Another order is a changed rule, which needs a new \
+                 migration if you allow mixed builds; see docs/guide/DATABASES.md#adding-or-changing-a-function"
             );
         }
         Arc::make_mut(&mut self.writer.functions.by_name).insert(name, function);

@@ -30,15 +30,18 @@ use crate::{Rows, SqlError, Sqlite, Statement, Value};
 /// | The leader cannot decode the arguments | The call fails before it reaches the log |
 /// | Another member lacks the function, or cannot decode the arguments | That member still votes, but applies nothing until it runs the right build |
 /// | The function panics in a command of a supervised program | All members roll back, and log the panic. The call fails with `Panicked`, and its idempotency key stays unused. Correcting the panic changes a rule |
-/// | It panics in a command of a program that is not supervised | The member stops, and has committed nothing of the call. Start a corrected build, or [drop the entry](raft_actor::manual::operate::recovery) |
+/// | It panics in a command of a program that is not supervised | The member stops, and has committed nothing of the call. Start a corrected build and [accept the replay](raft_actor::manual::operate::deploying#a-bad-build-in-charge), or [drop the entry](raft_actor::manual::operate::recovery) |
 /// | It panics in a query | Only the query fails |
 /// | The arguments contain a `HashMap` or a `HashSet` | The node warns at its start. If the function's writes depend on the order of the entries, the members diverge, and only a state check finds that. Sorting the entries changes a rule |
 /// | Another state machine contains `Sqlite`, and has its own type of commands | The leader cannot check the arguments, so build the call in `apply`, from typed values |
 ///
-/// Tie each change of a rule to a [new migration](raft_actor::manual::guide::databases#adding-or-changing-a-function).
+/// Only one build runs the calls, so a release may [change any rule](raft_actor::manual::guide::databases#adding-or-changing-a-function).
 ///
 /// # A function that runs before its migration
-/// A function of a new build may need a column, a table or an index of a migration that is still pending. The earlier build has other
+/// A function of a new build may need a column, a table or an index of a migration that is still pending. The call then fails on all
+/// members, and its idempotency key stays unused. So test [`Transaction::version`] in the function.
+///
+/// **The rest of this section holds only while no build is in charge**, as with `allow_mixed_builds`. The earlier build then has other
 /// code, and may apply the same call without an error. So a member does not trust its own outcome if SQLite cannot compile a statement,
 /// if [`Rows::parse`] fails, or if a supervised function panics. That holds even if the function ignores the error. A member cannot
 /// notice a missing column that causes no error, as for a field with `#[serde(default)]` or an `Option` after `SELECT *`.

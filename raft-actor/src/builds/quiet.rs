@@ -6,6 +6,8 @@
 //! **The budget.** Each snapshot costs the time in which [`BYTES_PER_HOUR`] pay for it, and none begins while more than [`CREDIT`] is
 //! unpaid. So the snapshots of any hour cost at most that hour, the credit, and one more snapshot, which is less than 100 MB.
 //!
+//! **A database** passes in place, so it only makes its last commits durable. That needs no budget.
+//!
 //! No result depends on this rule. If a snapshot is missing, the next build only refuses to serve.
 
 use std::time::Duration;
@@ -49,6 +51,11 @@ impl QuietRule {
         }
         let has_credit_at = Time::ZERO.after(self.paid_until.since(Time::ZERO).saturating_sub(CREDIT));
         last.at.after(QUIET_TIME).max(has_credit_at).max(self.rests_until)
+    }
+
+    /// A database has made this command durable.
+    pub(crate) fn on_synced(&mut self, last: LastCommand) {
+        self.tried_through = last.index;
     }
 
     /// Returns whether to take the snapshot, and if so pays for it. The state had `bytes` after the command `measured`.

@@ -138,8 +138,7 @@ impl Report {
         }
     }
 
-    /// Returns the last entry whose state a standby would have after a restart. It loads no snapshot that ends there or earlier, because
-    /// that would overwrite results which may exist nowhere else.
+    /// Returns the last entry whose state a standby would have after a restart.
     pub(crate) fn last_kept(&self) -> LogIndex {
         match self.standby() {
             Some(standby) if standby.is_on_disk => standby.reached.max(self.snapshot),

@@ -57,13 +57,27 @@ pub(crate) struct StandbyProgress {
     pub(crate) is_left_behind: bool,
     /// The snapshot from which it has loaded its state, if that is unverified.
     pub(crate) unverified: Option<Box<Unverified>>,
+    /// The last entry in its database, which may be later than its snapshot. `None` for a state in memory.
+    pub(crate) database: Option<LogIndex>,
 }
 
 impl StandbyProgress {
     /// Returns the progress directly after loading a snapshot that ends at this entry.
     pub(crate) fn new(load: LoadOutcome, reached: LogIndex, is_left_behind: bool) -> Self {
         let is_blocked = !matches!(load, LoadOutcome::Loaded { .. } | LoadOutcome::Migrated { .. });
-        Self { load, reached, is_blocked, scanned: reached, is_left_behind, unverified: None }
+        Self { load, reached, is_blocked, scanned: reached, is_left_behind, unverified: None, database: None }
+    }
+
+    /// Returns why its database has failed to load a snapshot. The member does not use that database again in this run.
+    pub(crate) fn failure_of_database(&self) -> Option<&str> {
+        let LoadOutcome::Failed(error) = &self.load else { return None };
+        if self.database.is_some() { Some(error) } else { None }
+    }
+
+    /// Returns the first entry at which its next snapshot may end, if its present one ends at `snapshot`. An earlier one would
+    /// overwrite results in its database that may exist nowhere else.
+    pub(crate) fn first_useful_end(&self, snapshot: LogIndex) -> LogIndex {
+        snapshot.max(self.database.unwrap_or_default()).next()
     }
 }
 
@@ -122,6 +136,12 @@ impl TrialRules {
             LoadOutcome::NotMigrated(failure) => return Trial::Failed(failure.why.clone()),
             LoadOutcome::ChangesKeys(outboxes) => return Trial::Failed(advise_on_changed_keys(outboxes)),
             LoadOutcome::Diverged => return Trial::NotBegun,
+            LoadOutcome::Failed(error) if progress.database.is_some() => {
+                return Trial::Failed(format!(
+                    "it cannot load the state ({error}). Deploy a corrected build, or go back: each loads the snapshot of this node \
+                     again. If the disk was the cause, correct that, and restart the node"
+                ));
+            }
             LoadOutcome::Failed(error) => {
                 return Trial::Failed(format!(
                     "it cannot load the state ({error}). A new field needs #[serde(default)], and a variant has to stay while the \

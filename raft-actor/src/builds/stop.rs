@@ -1,6 +1,6 @@
 //! When a member may stop, so that a stop of all members leaves a state with all commands.
 //!
-//! Each member takes a snapshot before it stops. But a leader that loses its majority is left with commands that it cannot commit. A later
+//! Each member takes a snapshot before it stops, or syncs its database. But a leader that loses its majority is left with commands that it cannot commit. A later
 //! leader commits them, and by then no member may have the build to run them. So a voter asks its leader before it goes. If the leader needs
 //! that voter, it holds further commands, and lets it go when its whole log is committed.
 //!

@@ -20,6 +20,9 @@ pub struct Fault {
     pub cause: FaultCause,
     #[serde(skip)]
     pub(crate) remedy: Option<Remedy>,
+    /// Whether even an accepted replay must not leave the entry out.
+    #[serde(skip)]
+    pub(crate) is_essential: bool,
 }
 
 /// Why a member serves nothing.
@@ -49,7 +52,7 @@ impl Fault {
     }
 
     pub(crate) fn new(cause: FaultCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
-        Self { index, reason: reason.into(), cause, remedy: None }
+        Self { index, reason: reason.into(), cause, remedy: None, is_essential: false }
     }
 
     pub(crate) fn of_panic(index: LogIndex) -> Self {

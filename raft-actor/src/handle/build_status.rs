@@ -35,7 +35,12 @@ pub struct BuildStatus {
     pub has_failed_trial: bool,
     /// The ways to release, if the state probably cannot move within this node's [pause](crate::HostBuilder::switch_pause_max).
     pub too_large: Option<String>,
-    /// About how long this node takes to store its state. It has to do that when it stops.
+    /// Whether the state is a database. A stop then only syncs it, and takes no snapshot.
+    pub is_on_disk: bool,
+    /// Whether this node's database has no snapshot since the last switch. Keep the earlier executable until it has one, because only that
+    /// could fill the database again from the log.
+    pub needs_earlier_build: bool,
+    /// About how long this node takes to store its state. A state in memory has to do that when it stops.
     #[serde(rename = "snapshot_ms", serialize_with = "as_millis")]
     pub snapshot_time: Duration,
     /// How long [a stop may take](crate::HostBuilder::stop_timeout).

@@ -39,11 +39,7 @@ pub(super) trait UnstartedMachine: Send {
     fn code_address(&self) -> usize;
     /// See [`check_stored`].
     fn check_stored(&self, sessions: &mut Sessions) -> io::Result<()>;
-    /// Lets a later [`load`](Self::load) take the state of another build than this one as a trial.
-    fn set_executable(&mut self, executable: u64);
-
-    /// Returns what the last load has made of the state, if another build is in charge of that.
-    fn take_foreign_load(&mut self) -> Option<ForeignLoad>;
+    fn loads(&mut self) -> &mut Loads;
 
     /// See [`load_past`].
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError>;
@@ -157,10 +153,12 @@ struct Typed<S>(S, Loads);
 
 /// What a machine needs for a load, and what the last one has left.
 #[derive(Default)]
-struct Loads {
-    executable: Option<u64>,
+pub(super) struct Loads {
+    /// Lets a load take the state of another build than this one as a trial.
+    pub(super) executable: Option<u64>,
     unread: Option<Unread>,
-    foreign: Option<ForeignLoad>,
+    /// What the last load has made of the state, if another build is in charge of that.
+    pub(super) foreign: Option<ForeignLoad>,
 }
 
 /// A wrapper may pass the question on, but the answer then names another type than its own.
@@ -231,9 +229,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
     fn load(&mut self, body: &mut dyn io::Read) -> Result<Sessions, SnapshotError> {
         let known = self.0.version();
         let mut sessions = load_sessions(body)?;
-        if let Some(own) = self.1.executable
-            && sessions.charge.excludes(own)
-        {
+        if sessions.begin_trial(self.1.executable) {
             self.1.foreign = Some(load_foreign(&mut self.0, (&mut sessions, body), None));
             return Ok(sessions);
         }
@@ -247,12 +243,8 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         Ok(())
     }
 
-    fn set_executable(&mut self, executable: u64) {
-        self.1.executable = Some(executable);
-    }
-
-    fn take_foreign_load(&mut self) -> Option<ForeignLoad> {
-        self.1.foreign.take()
+    fn loads(&mut self) -> &mut Loads {
+        &mut self.1
     }
 
     fn unread(&self) -> Option<&Unread> {

@@ -31,6 +31,7 @@ pub(crate) struct BuildOptions {
     pub(crate) ends_with_process: bool,
     /// Whether only the library's code applies the commands. Its [revisions](crate::revision) keep different builds in agreement.
     runs_only_library: bool,
+    is_on_disk: bool,
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
@@ -175,6 +176,8 @@ impl BuildOptions {
             return Ok(());
         } else if !schema.is_saved_by_serde {
             "serde to save it, and this one has a handwritten Snapshot. Remove the schema, and convert old data in `load`"
+        } else if self.is_on_disk {
+            "to be in memory, and this one is on disk. Remove the schema, and change the database with commands"
         } else if self.runs_only_library {
             "a host with one group"
         } else {
@@ -192,8 +195,8 @@ impl MemberConfig {
         lifetime: GroupLifetime,
         executable: Option<u64>,
     ) -> Result<(), StartError> {
-        self.builds.check(traits.is_in_memory, "this state is on disk")?;
-        let is_unsupported = !traits.forgets_records && !traits.is_in_memory || lifetime == GroupLifetime::OfItsOwn;
+        self.builds.is_on_disk = !traits.is_in_memory;
+        let is_unsupported = lifetime == GroupLifetime::OfItsOwn;
         self.builds.runs_only_library = traits.runs_only_library || self.is_directory() || is_unsupported;
         if self.is_directory() {
             self.builds.is_asked_for = false;
@@ -265,7 +268,8 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         replay_option: options.replay_option,
         stop_timeout: options.stop_timeout.unwrap_or(STOP_TIMEOUT),
         is_stop_timeout_default: options.stop_timeout.is_none(),
-        takes_quiet_snapshots: options.is_wanted() && !has_chosen_snapshot_interval(config),
+        takes_quiet_snapshots: options.is_wanted() && (options.is_on_disk || !has_chosen_snapshot_interval(config)),
+        is_on_disk: options.is_on_disk,
         charge: found.charge,
         standby: found.standby,
     }

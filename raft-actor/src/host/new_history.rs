@@ -21,7 +21,7 @@ use crate::builds::{LoadOutcome, StandbyProgress};
 use crate::clock::Clock;
 use crate::history::{TERMS_APART, index_above};
 use crate::log_storage::{GroupWrite, LogReader, LogStorage};
-use crate::state_machine::guard::{is_accepted, judge_foreign_load};
+use crate::state_machine::guard::is_accepted;
 use crate::state_machine::{LoadedMachineProgress, MachineError, SnapshotError, disk_commits, entry};
 
 /// Maximum size of the entries that are read and applied at a time.
@@ -143,10 +143,8 @@ impl OpenedGroup {
     ) -> Result<(Self, LoadedMachineProgress, LogIndex), StartError> {
         let loaded = self.load()?;
         let mut standby = None;
-        if let Some(outcome) = self.machine.take_foreign_load()
-            && let Some(snapshot) = self.snapshots.newest()
-        {
-            let load = judge_foreign_load(self.machine.state(), &snapshot, outcome);
+        if loaded.sessions.charge.excludes(executable) {
+            let load = self.judge_foreign_state();
             // The state is saved again, so it must be whole.
             let is_whole = match &load {
                 LoadOutcome::Loaded { dropped } => dropped.is_empty(),

@@ -20,9 +20,9 @@ use super::start_group::GroupLifetime;
 use super::{GroupError, StartError};
 use crate::log_storage::RecoveredGroup;
 use crate::state_machine::entry::PREAMBLE_HEAD_BYTES;
-use crate::state_machine::guard::{LossRules, LossWatch, RecordFile, judge_foreign_load};
+use crate::state_machine::guard::{LossRules, LossWatch, RecordFile};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{ForeignLoad, LoadedMachineProgress, MachineError};
+use crate::state_machine::{LoadedMachineProgress, MachineError};
 
 /// A group whose state is not loaded yet.
 pub(super) struct Opening<'a> {
@@ -64,7 +64,7 @@ impl<'a> Opening<'a> {
         config.dates.are_needed |= traits.needs_dates;
         config.settle_builds(&traits, lifetime, executable)?;
         config.builds.check_schema(machine.state().schema())?;
-        machine.set_executable(executable.unwrap_or_default());
+        machine.loads().executable = Some(executable.unwrap_or_default());
         let snapshots = {
             let home = home.clone();
             host.run_blocking(may_block, move || home.snapshots(group)).await?.map_err(StartError::from)?
@@ -168,15 +168,11 @@ impl<'a> Opening<'a> {
 }
 
 impl LoadedGroup<'_> {
-    /// Finds out what this build has made of the snapshot, if another one is in charge.
+    /// Finds out what this build has made of the state, if another one is in charge.
     pub(super) async fn judge_foreign_load(mut self) -> Result<Self, GroupError> {
         let is_foreign = self.progress.sessions.charge.excludes(self.opening.executable());
-        if is_foreign && let Some(snapshot) = self.opening.opened.snapshots.newest() {
-            // A recovery has saved the state with this build, so it has left nothing unread.
-            let load = self.opening.opened.machine.take_foreign_load();
-            let load = load.unwrap_or(ForeignLoad::Plain(Ok(Default::default())));
-            let judge = move |opened: &mut OpenedGroup| Ok(judge_foreign_load(opened.machine.state(), &snapshot, load));
-            let (opening, outcome) = self.opening.work(judge).await?;
+        if is_foreign {
+            let (opening, outcome) = self.opening.work(|opened| Ok(opened.judge_foreign_state())).await?;
             self.opening = opening;
             self.past.foreign = Some(outcome);
         }

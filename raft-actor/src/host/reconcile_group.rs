@@ -13,10 +13,14 @@ use raft_actor_core::{
 use super::StartError;
 use super::any_machine::AnyMachine;
 use super::open_storage::StorageLocation;
+use crate::builds::LoadOutcome;
 use crate::log_storage::{GroupWrite, LogStorage, RecoveredGroup, is_configured_in_snapshot};
 use crate::state_machine::disk_commits::{self, StoredRecordTracker, StoredState};
+use crate::state_machine::guard::judge_foreign_load;
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LastCommit, LoadedMachineProgress, MachineError, Sessions, StateOwner, confirm_loaded};
+use crate::state_machine::{
+    ForeignLoad, LastCommit, LoadedMachineProgress, MachineError, Sessions, StateOwner, confirm_loaded,
+};
 
 /// Reads a group's log. If a crash prevented the log from being reset to the newest snapshot, resets it first.
 pub(super) fn recover(
@@ -141,7 +145,17 @@ impl OpenedGroup {
             Some(held) => held.covered.position.index,
             None => machine.durable_through().unwrap_or(LogIndex::ZERO),
         };
-        *is_emptied = applied < snapshot_index || applied == LogIndex::ZERO;
+        let executable = machine.loads().executable;
+        let is_trial_of_other = held.as_ref().is_some_and(|held| held.sessions.is_trial_of_other(executable));
+        if is_trial_of_other && newest.is_none() {
+            let source = std::io::Error::other(
+                "another build has overwritten the database in a trial, and the snapshot of that trial is missing. Remove the \
+                 database, and start the node again",
+            );
+            return Err(MachineError::Failed { action: "continue", source }.into());
+        }
+        let needs_snapshot = applied < snapshot_index || is_trial_of_other;
+        *is_emptied = needs_snapshot || applied == LogIndex::ZERO;
         let (held, mut sessions) = match held {
             Some(StoredState { covered, sessions }) => (Some(covered), sessions),
             None => (None, Sessions::default()),
@@ -149,18 +163,26 @@ impl OpenedGroup {
         if machine.on_disk().is_some() {
             sessions.start_tracking_changes();
         }
-        if applied < snapshot_index
-            && let Some(file) = &newest
-        {
+        if needs_snapshot && let Some(file) = &newest {
             if !has_given_up {
                 check_not_from_before_restore(file.meta(), &recovered.log, held.as_ref(), applied)?;
             }
             sessions.replace(machine.load(&mut file.body())?);
-            confirm_loaded(machine.on_disk(), file.meta(), &sessions)?;
+            let mut trial = machine.loads().foreign.take();
+            let must_commit = confirm_loaded(machine.on_disk(), file.meta(), &mut sessions, &mut trial)?;
+            machine.loads().foreign = trial;
             // The state machine may have replaced its files, and its records with them.
             let mut loaded = LoadedMachineProgress { covered: file.meta().clone(), sessions, stored: None };
-            loaded.persist_loaded_snapshot(machine, owner)?;
+            if must_commit {
+                loaded.persist_loaded_snapshot(machine, owner)?;
+            }
             return Ok(loaded);
+        }
+        // A switch may rest on this database alone, and the process that has written it may have been killed.
+        if executable.is_some_and(|own| sessions.charge.excludes(own))
+            && let Some(disk) = machine.on_disk()
+        {
+            disk_commits::sync(disk)?;
         }
         if has_given_up
             && applied == snapshot_index
@@ -181,6 +203,16 @@ impl OpenedGroup {
             None => applied_meta(&recovered.log, snapshot, applied)?,
         };
         Ok(LoadedMachineProgress { covered, sessions, stored })
+    }
+
+    /// Returns what this build has made of a state of which another one is in charge.
+    pub(super) fn judge_foreign_state(&mut self) -> LoadOutcome {
+        // Nothing was loaded if a database stays in place, or a recovery has saved the state with this build.
+        let load = self.machine.loads().foreign.take().unwrap_or(ForeignLoad::Plain(Ok(Default::default())));
+        match self.snapshots.newest() {
+            Some(snapshot) => judge_foreign_load(self.machine.state(), &snapshot, load),
+            None => LoadOutcome::Loaded { dropped: BTreeSet::new() },
+        }
     }
 }
 

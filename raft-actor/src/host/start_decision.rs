@@ -8,7 +8,7 @@ use super::any_machine::MachineTraits;
 use super::build_options::{FoundBuild, build_setup};
 use super::member_options::MemberConfig;
 use super::start_group::GroupLifetime;
-use crate::builds::{Charge, LoadOutcome, StandbyProgress};
+use crate::builds::{Charge, LoadOutcome};
 use crate::executable::Build;
 use crate::node::MemberStart;
 use crate::revision;
@@ -147,17 +147,18 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
         FoundState { applied, record, loss, is_standby, is_in_charge, wants_one_build, switched_at, is_emptied };
     let guard = GuardStart::judge(&rules, &found);
 
-    let found =
-        FoundBuild { schema: traits.schema, charge, standby: standby_progress(foreign, &guard, applied), failed_at };
     let losses = traits.loss_rules(executable, rules.is_strict, config.accepts_replay_of.clone());
     let executable = executable.unwrap_or_default();
-    let builds = build_setup(config, executable, &losses, found);
     let duty = OwnDuty {
         executable: Some(executable),
         node: Some(node),
         has_been_in_charge: guard.has_been_in_charge,
+        is_on_disk: !traits.is_in_memory,
         ..OwnDuty::default()
     };
+    let standby = standby_load(foreign, &guard).map(|load| duty.progress_at(load, applied));
+    let found = FoundBuild { schema: traits.schema, charge, standby, failed_at };
+    let builds = build_setup(config, executable, &losses, found);
     let member = MemberStart {
         may_found: introductions.founds.is_some(),
         // A standby serves nothing anyway, and reports a refusal as the outcome of its load.
@@ -226,11 +227,12 @@ fn failed_entry(state: &StateFacts) -> Option<LogIndex> {
     if index > state.applied { Some(index) } else { None }
 }
 
-/// Returns how far a standby has come. `None` if the member is no standby.
-fn standby_progress(foreign: Option<LoadOutcome>, guard: &GuardStart, applied: LogIndex) -> Option<StandbyProgress> {
+/// Returns what a standby has made of its state. `None` if the member is no standby.
+fn standby_load(foreign: Option<LoadOutcome>, guard: &GuardStart) -> Option<LoadOutcome> {
     let load = foreign?;
-    let load = if guard.refusal.is_some() { LoadOutcome::Diverged } else { load };
-    Some(StandbyProgress::new(load, applied, guard.has_been_in_charge))
+    // Only a failure keeps the member from using its database again.
+    let has_failed = matches!(load, LoadOutcome::Failed(_)) && guard.state.is_from_database;
+    Some(if guard.refusal.is_some() && !has_failed { LoadOutcome::Diverged } else { load })
 }
 
 fn version_hold(config: &MemberConfig, guard: &GuardStart) -> VersionHold {

@@ -41,7 +41,7 @@ pub use api::topics::ChangedTopics;
 pub use api::view::View;
 pub use formats::snapshots::SnapshotError;
 
-pub(crate) use actor::duty::ReplayOtherBuild;
+pub(crate) use actor::duty::{ReplayOtherBuild, SyncDatabase};
 pub(crate) use actor::machine_actor::{
     EraseDeleted, GetDueAlarm, InlineMachine, Query, RecordApplyLimit, StateMachineActor,
 };

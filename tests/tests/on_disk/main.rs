@@ -7,3 +7,4 @@ mod failed_batches;
 mod machine_log_mismatches;
 mod register_host;
 mod snapshots;
+mod switches;

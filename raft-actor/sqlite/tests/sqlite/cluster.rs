@@ -26,6 +26,7 @@ pub(crate) fn with_schema(schema: &str) -> impl Build + Copy {
 pub(crate) struct Cluster {
     pub(crate) hosts: TcpCluster<RaftHandle<Sqlite>>,
     members: u64,
+    allows_mixed_builds: bool,
     /// Changes the settings of each node that starts.
     pub(crate) adjust: fn(HostBuilder) -> HostBuilder,
 }
@@ -36,7 +37,11 @@ impl Cluster {
         let mut hosts = TcpCluster::new("test", founders);
         // The data of the releases has the addresses of a local network.
         hosts.local_network = Some(LocalNetwork::default());
-        Self { hosts, members: founders, adjust: |host| host }
+        Self { hosts, members: founders, allows_mixed_builds: false, adjust: |host| host }
+    }
+
+    pub(crate) fn with_mixed_builds(founders: u64) -> Self {
+        Self { allows_mixed_builds: true, ..Self::new(founders) }
     }
 
     pub(crate) async fn of_three(build: impl Build) -> Self {
@@ -52,7 +57,10 @@ impl Cluster {
     pub(crate) async fn restart(&mut self, id: u64, build: impl Build) {
         self.hosts.stop(id).await;
         let database = build(&self.state_dir(id)).expect("the database opens");
-        let adjust = |host: HostBuilder| (self.adjust)(host.log_segment_bytes(1 << 20));
+        let adjust = |host: HostBuilder| {
+            let host = if self.allows_mixed_builds { host.allow_mixed_builds() } else { host };
+            (self.adjust)(host.log_segment_bytes(1 << 20))
+        };
         self.hosts.start(id, async |host| Ok(adjust(host).start(database).await?.with_timeout(PATIENCE))).await;
     }
 

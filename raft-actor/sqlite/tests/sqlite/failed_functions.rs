@@ -117,11 +117,11 @@ async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder) -> Cluster {
 async fn existing_group_rises_unless_it_is_held_and_survives_a_panic_only_if_supervised() {
     let cluster = upgraded_node(HostBuilder::supervised).await;
     assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
-    assert_eq!(cluster.any().status().revision, revision::TEXT_COLUMNS);
+    assert_eq!(cluster.any().status().revision, revision::ONE_BUILD_BY_DEFAULT);
     cluster.hosts.shut_down().await;
 
     let held: fn(HostBuilder) -> HostBuilder = |host| host.supervised().commands_version_max(0);
-    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::TEXT_COLUMNS)] {
+    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::ONE_BUILD_BY_DEFAULT)] {
         let cluster = upgraded_node(adjust).await;
         assert_eq!(cluster.any().status().revision, expected);
         cluster.any().write(vec![REGISTER.with(7).into()]).await.expect_err("the node stops");
@@ -162,7 +162,7 @@ fn function_of_a_command_parses_json_only_from_revision_6_on() {
     });
     let count = |rows: &Rows| <Sqlite as HandlesQuery<FunctionCall<usize, SqlError>>>::unwrap_answer(Ok(rows.clone()));
     for (revision, expected) in
-        [(revision::SQL_FUNCTIONS, 0), (revision::FAILED_FUNCTIONS, 4), (revision::TEXT_COLUMNS, 4)]
+        [(revision::SQL_FUNCTIONS, 0), (revision::FAILED_FUNCTIONS, 4), (revision::ONE_BUILD_BY_DEFAULT, 4)]
     {
         let mut alone = Alone::new(revision, |directory: &Path| Ok(shop(directory)?.with_function(COUNT)));
         let results = alone.apply(vec![COUNT.with(()).into(), Statement::new("SELECT '[1]'")]).expect("valid");
@@ -196,7 +196,7 @@ fn function_of_a_command_refuses_a_date_only_in_revision_6() {
     let refusal = "row 1: column due: the text is not the expected JSON: invalid type: integer `2027`, expected a day at line 1 column 4";
     let day = "2027-02-01";
     for (revision, expected) in
-        [(revision::SQL_FUNCTIONS, day), (revision::FAILED_FUNCTIONS, refusal), (revision::TEXT_COLUMNS, day)]
+        [(revision::SQL_FUNCTIONS, day), (revision::FAILED_FUNCTIONS, refusal), (revision::ONE_BUILD_BY_DEFAULT, day)]
     {
         let mut alone = Alone::new(revision, |directory: &Path| Ok(shop(directory)?.with_function(DUE)));
         let rows = alone.apply(vec![DUE.with(()).into()]).expect("valid").remove(0);

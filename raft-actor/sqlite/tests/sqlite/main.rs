@@ -17,6 +17,7 @@ mod idempotency_keys;
 mod migrations;
 mod mixed_builds;
 mod new_builds;
+mod one_build;
 mod parameters;
 mod reads;
 mod refusals;

@@ -54,7 +54,7 @@ fn hold(host: HostBuilder) -> HostBuilder {
 
 /// Returns a cluster of the old build that has sold the order 1.
 async fn open_shop(members: u64) -> Cluster {
-    let mut cluster = Cluster::new(members);
+    let mut cluster = Cluster::with_mixed_builds(members);
     cluster.restart_all(old).await;
     assert_eq!(cluster.any().call(CHECKOUT.with(())).await.expect("served"), Ok(1));
     assert_eq!(cluster.select("SELECT id FROM orders").await, "1");

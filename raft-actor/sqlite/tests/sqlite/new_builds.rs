@@ -1,4 +1,4 @@
-//! No member gets its database from calls that another build has applied.
+//! No member gets its database from calls that another build has applied, although the program allows mixed builds.
 
 use std::path::Path;
 
@@ -9,14 +9,15 @@ use raft_test_support::wait::{eventually_async, wait_until};
 
 use crate::cluster::{Build, Cluster};
 
-const TOTAL: &str = "SELECT sum(cents) FROM sales";
+pub(crate) const SCHEMA: &str = "CREATE TABLE sales (cents)";
+pub(crate) const TOTAL: &str = "SELECT sum(cents) FROM sales";
 
 /// Returns a build whose function adds `FEE` to each sale.
-fn shop<const FEE: i64>() -> impl Build + Copy {
-    |directory: &Path| Ok(Sqlite::open(directory, "CREATE TABLE sales (cents)")?.with_function(sell::<FEE>()))
+pub(crate) fn shop<const FEE: i64>() -> impl Build + Copy {
+    |directory: &Path| Ok(Sqlite::open(directory, SCHEMA)?.with_function(sell::<FEE>()))
 }
 
-fn sell<const FEE: i64>() -> Function<i64, ()> {
+pub(crate) fn sell<const FEE: i64>() -> Function<i64, ()> {
     Function::new("sell", |db, cents| {
         db.run(Statement::new("INSERT INTO sales VALUES (?)").bind(cents + FEE))?;
         Ok(())
@@ -25,7 +26,7 @@ fn sell<const FEE: i64>() -> Function<i64, ()> {
 
 /// The old build has sold for 1 000 cents. Nodes that start from now on have another executable.
 async fn after_ten_sales(founders: u64) -> Cluster {
-    let mut cluster = Cluster::new(founders);
+    let mut cluster = Cluster::with_mixed_builds(founders);
     cluster.restart_all(shop::<0>()).await;
     for _ in 0..10 {
         cluster.any().call(sell::<0>().with(100)).await.expect("served").expect("sold");
@@ -35,7 +36,7 @@ async fn after_ten_sales(founders: u64) -> Cluster {
     cluster
 }
 
-async fn empty_database(cluster: &mut Cluster, id: u64) {
+pub(crate) async fn empty_database(cluster: &mut Cluster, id: u64) {
     cluster.hosts.stop(id).await;
     std::fs::remove_dir_all(cluster.state_dir(id)).expect("it exists");
 }

@@ -7,6 +7,7 @@ use raft_actor::prelude::*;
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{OnDisk, Snapshot};
 use raft_actor_sqlite::{SqlError, Sqlite, Statement};
+use raft_test_support::wait::wait_until;
 
 use crate::cluster::{PATIENCE, assert_refused, command};
 
@@ -67,5 +68,8 @@ async fn read_in_apply_sees_all_earlier_commands() {
     assert_refused(results.remove(50).expect("served"), "use Sqlite::with_function");
     assert!(results.iter().all(|result| matches!(result, Ok(Ok(())))));
     assert_eq!(raft.read(()).await.expect("served"), 100);
+    let has_build_in_charge = || raft.status().builds.as_ref().is_some_and(|builds| builds.in_charge.is_some());
+    // The wrapper passes on all questions to a database without functions, but runs its own code.
+    wait_until(has_build_in_charge).await;
     raft.shutdown().await;
 }

@@ -30,7 +30,8 @@ impl Metrics {
 
         let seconds = |time: Duration| [(String::new(), time.as_secs_f64().to_string())];
         let help = "About how long the node takes to store its state, as it has to when it stops.";
-        self.gauges("raft_snapshot_seconds", help, seconds(builds.snapshot_time));
+        let at_stop = if builds.is_on_disk { Duration::ZERO } else { builds.snapshot_time };
+        self.gauges("raft_snapshot_seconds", help, seconds(at_stop));
         let help = "How long the node may take for that when it stops.";
         self.gauges("raft_stop_timeout_seconds", help, seconds(builds.stop_timeout));
     }

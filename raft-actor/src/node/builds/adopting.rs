@@ -35,6 +35,8 @@ pub(super) struct Adoption {
     pub(super) is_pending: bool,
     /// Whether the group has also run no command.
     pub(super) is_founding: bool,
+    /// Whether its founders are also known to run different builds.
+    pub(super) has_odd_founder: bool,
     /// Why the group must not take its first command.
     pub(super) not_ready: Option<String>,
     /// The same for callers, once it is certain that the founders differ. `None` without a leader, because a missing majority comes first.
@@ -74,6 +76,7 @@ impl Adopting {
                 adoption.not_ready = Some(COMPARES_BUILDS.to_owned());
             }
         }
+        adoption.has_odd_founder = refusal.is_some();
         if is_overdue {
             if refusal.is_some() {
                 adoption.not_ready.clone_from(&refusal);

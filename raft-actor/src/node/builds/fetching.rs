@@ -153,7 +153,11 @@ impl Fetching {
             let for_trial = self.run_trial(cx, progress, &verdict, serving);
             let for_callers = self.callers.iter().map(|(through, ..)| *through).max().unwrap_or_default();
             wants = for_switch.max(for_trial).max(for_callers);
-            own.next()
+            let useful_from = progress.first_useful_end(own);
+            if progress.database.is_some() && wants > own {
+                wants = wants.max(useful_from);
+            }
+            useful_from
         } else if has_halted_before_switch {
             group.charge.since.max(cx.raft.applied().next())
         } else {
@@ -228,6 +232,8 @@ impl Fetching {
         let is_due = match (verdict, self.measured) {
             (Trial::Passed, _) => self.trial.is_some(),
             (Trial::TooSlow(_), _) if self.hopeless.is_some() => false,
+            // No further copy could be loaded, so a restart asks for none either.
+            _ if progress.failure_of_database().is_some() => false,
             (_, None) => true,
             // The jobs may have ended since, but only if the log has grown.
             (Trial::Failed(_), Some((took, ended))) if matches!(progress.load, LoadOutcome::ChangesKeys(_)) => {

@@ -76,7 +76,9 @@ pub(crate) struct BuildSetup {
     pub(crate) stop_timeout: Duration,
     /// Whether that timeout grows with the state. A program without a command line could not raise it for the build in charge.
     pub(crate) is_stop_timeout_default: bool,
+    /// A database only syncs instead.
     pub(crate) takes_quiet_snapshots: bool,
+    pub(crate) is_on_disk: bool,
     pub(crate) charge: Charge,
     /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
     pub(crate) standby: Option<StandbyProgress>,
@@ -101,6 +103,7 @@ impl BuildSetup {
             own: name_of(self.own.executable),
             in_charge: self.charge.release.as_ref().map(|release| release.name()),
             stop_timeout: self.stop_timeout,
+            is_on_disk: self.is_on_disk,
             ..BuildStatus::default()
         }
     }
@@ -239,13 +242,13 @@ impl Builds {
                 trial: setup.trial.judge(progress, self.fetching.trial_time()),
                 is_left_behind: progress.is_left_behind,
                 accepts_replay: setup.accepts_replay() && progress.unverified.is_none(),
-                // Its diverged snapshot would stay, and would no longer count as such.
-                loads_unverified: progress.load != LoadOutcome::Diverged,
+                // Its diverged snapshot would stay, and would no longer count as such. A database passes in place instead.
+                loads_unverified: progress.load != LoadOutcome::Diverged && !setup.is_on_disk,
                 migration: None,
                 accept_value: setup.accept_value(progress),
                 dropped: setup.trial.refused_loss(progress),
                 awaits_acceptance: setup.trial.awaited_value(progress).is_some(),
-                is_on_disk: false,
+                is_on_disk: setup.is_on_disk,
             });
         }
         if !cx.service().serves() {
@@ -321,6 +324,7 @@ impl Builds {
         let condition = BuildCondition {
             unserved,
             is_founding: adoption.is_founding,
+            has_odd_founder: adoption.has_odd_founder,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),
             standbys: group.standbys().map(|(id, _)| id).collect(),
@@ -405,6 +409,7 @@ impl Builds {
         let snapshot_time = self.snapshot_time();
         BuildStatus {
             is_standby: cx.service().is_standby(),
+            needs_earlier_build: self.setup.is_on_disk && fetching::snapshot_end(cx) < self.setup.charge.since,
             members: members.collect(),
             snapshot_time,
             too_large: self.setup.trial.warn_of_large_state(snapshot_time),

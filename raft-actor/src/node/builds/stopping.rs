@@ -58,6 +58,8 @@ impl Stopping {
             self.phase = Phase::Done;
         }
         match self.phase {
+            // The next build continues with the database, which the member syncs as its last step.
+            Phase::Applying if setup.is_on_disk && self.has_applied_all(cx, waited, apply) => self.phase = Phase::Done,
             Phase::Applying if self.has_applied_all(cx, waited, apply) && snapshot.has_ended(cx.now) => {
                 let has_new_state = cx.service().applies_entries() && cx.raft.applied() > snapshot_end(cx);
                 if has_new_state {

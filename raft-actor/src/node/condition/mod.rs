@@ -141,6 +141,8 @@ pub(super) struct BuildCondition {
     /// Whether the group waits for its first build in charge, and has run no command. The member then neither records the time nor saves
     /// its state at a stop. So the group is still new after a restart, and no founder's first state outlasts its build.
     pub(super) is_founding: bool,
+    /// Whether the founders of such a group differ. A database then writes no preamble either, because that begins the log time.
+    pub(super) has_odd_founder: bool,
     /// The members that are known to be standbys.
     pub(super) standbys: BTreeSet<NodeId>,
     /// Why no voter serves, or why a new group takes no command, although a member leads.

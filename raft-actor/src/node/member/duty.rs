@@ -6,7 +6,7 @@ use crate::node::Turn;
 use crate::node::condition::BuildCondition;
 use crate::node::context::Order;
 use crate::node::requests::leader_request::LeaderRequest;
-use crate::state_machine::{DutyNotice, ReplayOtherBuild};
+use crate::state_machine::{DutyNotice, ReplayOtherBuild, SyncDatabase};
 
 impl Member {
     pub(super) fn on_duty_notice(&mut self, notice: DutyNotice, turn: &mut Turn) {
@@ -40,6 +40,7 @@ impl Member {
         self.condition.service.stand_by(progress);
         self.parts.mark_builds();
         if !was_standby {
+            self.machine.actor.do_send(SyncDatabase);
             self.begin_standing_by(turn);
         }
     }

@@ -14,6 +14,7 @@ use crate::node::Turn;
 use crate::node::context::{CoreInput, Order};
 use crate::node::membership::peer_addresses::ConfigurationMark;
 use crate::remedy::Remedy;
+use crate::state_machine::SyncDatabase;
 use crate::state_machine::guard::GuardOrder;
 
 impl Member {
@@ -117,9 +118,11 @@ impl Member {
             let cx = context!(self, turn);
             self.status.publish(cx);
             self.machine.record_limit(cx);
-            // While one build is in charge, the member has taken a snapshot instead.
             let builds = &self.condition.builds;
-            if matches!(reason, StopReason::ShutDown) && !builds.is_on && !builds.is_founding {
+            if matches!(reason, StopReason::ShutDown) && builds.is_on {
+                // A state in memory has taken a snapshot instead.
+                self.machine.actor.do_send(SyncDatabase);
+            } else if matches!(reason, StopReason::ShutDown) && !builds.is_founding {
                 self.machine.actor.do_send(GuardOrder::SaveAtStop);
             }
             self.stopped = Some(reason);

@@ -1,10 +1,10 @@
-//! Takes a snapshot when the group has become quiet, as [the rule](crate::builds::QuietRule) decides.
+//! Takes a snapshot when the group has become quiet, as [the rule](crate::builds::QuietRule) decides. A database only syncs then.
 //!
 //! No write wakes this part. It looks at the last command once in each [`QUIET_TIME`], which is early enough.
 
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::Addr;
 use raft_actor_core::{Entries, Input, LogIndex, SameTermRun, SnapshotInput, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -13,7 +13,7 @@ use crate::node::MemberSetup;
 use crate::node::apply::ApplyProgress;
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
-use crate::state_machine::{MeasureState, entry};
+use crate::state_machine::{MeasureState, StateMachineActor, SyncDatabase, entry};
 
 /// How often the part looks for the result of a measurement.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -23,7 +23,8 @@ pub(crate) struct QuietSnapshots {
     /// The last command of the state that is being measured, and where its size arrives.
     measuring: Option<(LastCommand, oneshot::Receiver<u64>)>,
     run_at: Time,
-    machine: Recipient<MeasureState>,
+    is_on_disk: bool,
+    machine: Addr<StateMachineActor>,
 }
 
 /// Returns the end of the last run of entries that has a command, if any has one.
@@ -55,7 +56,11 @@ impl QuietSnapshots {
         self.end_measurement(cx, apply, last);
         let snapshot = cx.raft.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.position.index);
         let due_at = self.rule.due_at(last, snapshot);
-        if self.measuring.is_none() && due_at <= cx.now && is_free(cx, apply, last) {
+        let is_due = self.measuring.is_none() && due_at <= cx.now && is_free(cx, apply, last);
+        if is_due && self.is_on_disk {
+            self.machine.do_send(SyncDatabase);
+            self.rule.on_synced(last);
+        } else if is_due {
             let (answer, answered) = oneshot::channel();
             self.machine.do_send(MeasureState(answer));
             self.measuring = Some((last, answered));
@@ -87,7 +92,8 @@ impl Part for QuietSnapshots {
             rule: QuietRule::default(),
             measuring: None,
             run_at: Time::NEVER,
-            machine: setup.machine.actor.clone().recipient(),
+            is_on_disk: setup.start.builds.is_on_disk,
+            machine: setup.machine.actor.clone(),
         }
     }
 

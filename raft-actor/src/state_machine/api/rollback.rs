@@ -20,6 +20,11 @@ pub enum Rollback {
 #[error("{0}")]
 pub(crate) struct OthersMayApply(String);
 
+/// The error of [`Nesting::halt_for_other_engine`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct NeedsOtherEngine(String);
+
 /// For a state machine on disk, which can roll a command back.
 impl Nesting<'_> {
     /// Says why this command has changed nothing. All members must say the same. `None` withdraws an earlier report.
@@ -35,7 +40,14 @@ impl Nesting<'_> {
         }
     }
 
-    /// Returns `false` if this build has to decide the command, for example because all members have halted here, so that `apply` runs again.
+    /// Like [`halt_at_unknown_command`](Self::halt_at_unknown_command), if this build could run none of the leader's commands. An
+    /// accepted replay halts too, because it would otherwise leave them all out.
+    pub fn halt_for_other_engine(&mut self, reason: String) {
+        self.failed.get_or_insert_with(|| io::Error::other(NeedsOtherEngine(reason)));
+    }
+
+    /// Returns `false` if this build has to decide the command: because it is in charge, or because all members have halted here, so
+    /// that `apply` runs again.
     pub fn may_await_snapshot(&self) -> bool {
         self.may_await_snapshot
     }

@@ -106,20 +106,32 @@ pub(crate) fn load<S: StateMachine>(
     load_past(machine, known, (sessions, body), None, None).map(|(sessions, _)| sessions)
 }
 
-/// Tells a state machine on disk which snapshot it has just loaded, with these sessions. Fails if it refuses that state.
+/// Tells a state machine on disk which snapshot it has just loaded, with these sessions. Returns whether to commit that state.
+///
+/// `trial`: what has come of the load, if another build is in charge. If the machine refuses the state, a trial fails, and any other
+/// load ends with an error. A failed trial is never committed, so the next start finds the database behind its snapshot.
 pub(crate) fn confirm_loaded(
     disk: Option<&mut dyn OnDisk>,
     snapshot: &SnapshotMeta,
-    sessions: &Sessions,
-) -> Result<(), SnapshotError> {
-    let Some(disk) = disk else { return Ok(()) };
+    sessions: &mut Sessions,
+    trial: &mut Option<ForeignLoad>,
+) -> Result<bool, SnapshotError> {
+    let Some(disk) = disk else { return Ok(false) };
+    match trial {
+        Some(ForeignLoad::Plain(Err(_)) | ForeignLoad::Migration(_)) => return Ok(false),
+        Some(ForeignLoad::Plain(Ok(unread))) if !unread.is_empty() => sessions.repeat_trial_at_start(),
+        Some(ForeignLoad::Plain(Ok(_))) | None => {}
+    }
     // Only the first snapshot of a history ends among the indexes that were left out. A restore that keeps the indexes leaves none
     // out, and its snapshot ends at the configuration of its only member.
     let ends_in_gap = sessions.gaps.contains(snapshot.position.index);
     let keeps_indexes = snapshot.position == snapshot.configured_at && snapshot.configuration.members().len() == 1;
     // A recovery begins a history too, but its configuration names the data directory of its member. That of a restore names none.
     let is_backup = (ends_in_gap || keeps_indexes) && snapshot.configuration.directories.is_empty();
-    disk.on_loaded(is_backup).map_err(|source| SnapshotError::Machine { action: "load", source })
+    let Err(source) = disk.on_loaded(is_backup) else { return Ok(true) };
+    let Some(trial) = trial else { return Err(SnapshotError::Machine { action: "load", source }) };
+    *trial = ForeignLoad::Plain(Err(source.to_string()));
+    Ok(false)
 }
 
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`]. Fails for another schema.
@@ -137,7 +149,7 @@ pub(crate) fn load_sessions(body: &mut dyn io::Read) -> Result<Sessions, Snapsho
 }
 
 /// Loads the state of another build as a trial. This build never runs that build's commands, so it need not know them. After an error, the
-/// state machine must only be used to load another snapshot.
+/// state machine must only be used to load another snapshot, and one on disk not at all.
 pub(crate) fn load_foreign<S: StateMachine>(
     machine: &mut S,
     (sessions, body): (&mut Sessions, &mut dyn io::Read),

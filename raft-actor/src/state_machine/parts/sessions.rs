@@ -30,6 +30,7 @@ mod evicted;
 mod keys;
 mod old_rules;
 mod shared;
+mod trials;
 
 pub(crate) use cached::CachedSessions;
 pub(crate) use calendar::Calendar;
@@ -78,8 +79,9 @@ pub(crate) struct Sessions {
     /// them applies the log in the same way.
     pub(crate) gaps: IndexGaps,
     pub(crate) history: HistoryId,
-    /// The build in charge. Only a state in memory has one.
     pub(crate) charge: Charge,
+    /// The executable that has loaded this state as a [trial](trials). It is no part of a snapshot.
+    pub(crate) loaded_by: Option<u64>,
     /// The date and the seed of commands, once a leader has written them.
     pub(crate) calendar: Option<Arc<Calendar>>,
 }
@@ -512,6 +514,7 @@ impl Sessions {
             gaps: self.gaps.clone(),
             history: self.history,
             charge: self.charge.clone(),
+            loaded_by: None,
             calendar: self.calendar.clone(),
         }
     }

@@ -8,7 +8,6 @@ use super::machine_runner::MachineRunner;
 use super::messages::DutyNotice;
 use super::service_state::ServiceState;
 use crate::builds::{Charge, EntryKind, LoadOutcome, StandbyProgress, Switch};
-use crate::callers::FaultCause;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::formats::entry::DecodedEntry;
 use crate::state_machine::formats::snapshots::ReceivedSnapshot;
@@ -39,17 +38,16 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     fn enter_switch(&mut self, switch: &Switch, index: LogIndex) {
-        let charge = switch.charge_at(index);
-        self.state.sessions.shared().lock().charge = charge.clone();
+        let charge = self.state.sessions.enter_switch(switch, index);
         // Only a snapshot tells the next build that it must not replay the log.
         self.news.ends_replay = true;
-        self.record_own_charge(index);
+        self.record_own_charge(&charge);
         self.tell_node(DutyNotice::Charge(charge));
     }
 
-    fn record_own_charge(&mut self, since: LogIndex) {
-        self.duty.has_been_in_charge = !self.guard.get().knows_later_switch(since);
-        self.guard.with(|guard| guard.on_switch(since));
+    fn record_own_charge(&mut self, charge: &Charge) {
+        self.duty.has_been_in_charge = !self.guard.get().knows_later_switch(charge.since);
+        self.guard.with(|guard| guard.on_switch(charge));
     }
 
     /// Stops serving, because the next of these entries is a switch that puts another build in charge.
@@ -60,7 +58,7 @@ impl<S: StateMachine> MachineRunner<S> {
         };
         let report = self.report();
         self.feedback.applied.do_send(report);
-        self.stand_by(StandbyProgress::new(load, self.applied(), self.duty.has_been_in_charge));
+        self.stand_by(self.duty.progress_at(load, self.applied()));
         self.follow_as_standby(entries);
     }
 
@@ -71,14 +69,13 @@ impl<S: StateMachine> MachineRunner<S> {
         if charge.is_unset() {
             return;
         }
-        let since = charge.since;
+        if foreign.is_none() {
+            self.record_own_charge(&charge);
+        }
         self.tell_node(DutyNotice::Charge(charge));
         match foreign {
             Some(progress) => self.stand_by(progress),
-            None => {
-                self.record_own_charge(since);
-                self.tell_node(DutyNotice::IsInCharge);
-            }
+            None => self.tell_node(DutyNotice::IsInCharge),
         }
     }
 
@@ -177,15 +174,7 @@ impl<S: StateMachine> MachineRunner<S> {
     /// Returns whether an accepted replay goes on without the entry that has caused this error. A rollback cannot run a new handler.
     #[cold]
     pub(super) fn skips_in_accepted_replay(&self, error: &EntryError) -> bool {
-        let EntryError::CannotPass(entry) = error else { return false };
-        let skips = self.is_in_accepted_replay() && entry.cause == FaultCause::Undecodable;
-        if skips {
-            crate::log::warn!(
-                "the accepted replay leaves out entry {}, because this build does not know its command",
-                entry.index
-            );
-        }
-        skips
+        self.is_in_accepted_replay() && error.leave_out_if_possible()
     }
 
     /// Returns whether the node has sent these entries before it learnt that a replay goes back. It sends them again.

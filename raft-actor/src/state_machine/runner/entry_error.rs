@@ -5,7 +5,7 @@ use raft_actor_core::LogIndex;
 use crate::callers::{Fault, FaultCause};
 use crate::state_machine::api::nesting::UnknownInnerCommand;
 use crate::state_machine::api::on_disk::MachineError;
-use crate::state_machine::api::rollback::others_may_apply;
+use crate::state_machine::api::rollback::{NeedsOtherEngine, others_may_apply};
 
 pub(super) enum EntryError {
     /// The state machine must not go past this entry, but its member goes on.
@@ -21,6 +21,24 @@ impl EntryError {
         Fault::new(FaultCause::Undecodable, index, error).into()
     }
 
+    /// Like [`undecodable`](Self::undecodable), for an entry on which all later commands depend.
+    pub(super) fn essential(index: LogIndex, error: String) -> Self {
+        Fault { is_essential: true, ..Fault::new(FaultCause::Undecodable, index, error) }.into()
+    }
+
+    /// Returns whether an accepted replay goes on without the entry, and logs that.
+    pub(super) fn leave_out_if_possible(&self) -> bool {
+        let Self::CannotPass(entry) = self else { return false };
+        let skips = entry.cause == FaultCause::Undecodable && !entry.is_essential;
+        if skips {
+            crate::log::warn!(
+                "the accepted replay leaves out entry {}, because this build does not know its command",
+                entry.index
+            );
+        }
+        skips
+    }
+
     pub(super) fn unknown_entry(index: LogIndex) -> Self {
         Self::undecodable(index, "it is no command, or one of a newer build".to_owned())
     }
@@ -32,6 +50,9 @@ impl EntryError {
                  another member. If it keeps waiting, start all stopped members, or start one member with that build"
             );
             return Fault::new(FaultCause::AwaitsSnapshot, index, reason).into();
+        }
+        if error.get_ref().is_some_and(|inner| inner.is::<NeedsOtherEngine>()) {
+            return Self::essential(index, error.to_string());
         }
         match error.downcast::<UnknownInnerCommand>() {
             Ok(unknown) => Self::undecodable(index, unknown.to_string()),

@@ -10,6 +10,7 @@ use super::service_state::ServiceState;
 use super::snapshots::Restored;
 use crate::callers::{AnswerSink, StopReason};
 use crate::state_machine::api::machine::StateMachine;
+use crate::state_machine::api::on_disk::OnDisk;
 use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
 use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
@@ -77,6 +78,8 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     /// See [`OnDisk::erase_deleted`](crate::OnDisk::erase_deleted).
     fn erase_deleted(&mut self) -> std::io::Result<()>;
+
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk>;
 
     fn service_state(&self) -> &ServiceState;
 
@@ -169,6 +172,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn erase_deleted(&mut self) -> std::io::Result<()> {
         self.erase_files()
+    }
+
+    fn on_disk(&mut self) -> Option<&mut dyn OnDisk> {
+        self.state.machine.on_disk()
     }
 
     fn service_state(&self) -> &ServiceState {

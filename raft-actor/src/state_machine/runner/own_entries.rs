@@ -96,7 +96,7 @@ impl<S: StateMachine> MachineRunner<S> {
         let sessions = &self.state.sessions;
         let preamble = entry.at(index, !sessions.has_time_begun(), sessions.versions().revision);
         let outcome = disk.apply_preamble(&preamble).map_err(|source| match source.kind() {
-            ErrorKind::Unsupported => EntryError::undecodable(index, source.to_string()),
+            ErrorKind::Unsupported => EntryError::essential(index, source.to_string()),
             _ => EntryError::Storage(MachineError::Apply { index, source }),
         })?;
         let reached = Versions { commands: outcome.version, ..entry.versions };

@@ -1,7 +1,11 @@
 //! Whether a member's state machine serves, and why not. The node has a later view of this, which `node/condition/service.rs` explains.
 
+use std::sync::Arc;
+
 use crate::builds::StandbyProgress;
 use crate::callers::{Failure, Fault, FaultCause, StopReason};
+use crate::state_machine::api::on_disk::MachineError;
+use crate::state_machine::parts::migrating::ForeignLoad;
 
 /// What a state machine still does. Unless it has failed, its member votes and stores the log in every state.
 ///
@@ -75,10 +79,31 @@ impl ServiceState {
         match self {
             Self::Serving | Self::Diverged(_) => true,
             // It follows the log by snapshots.
-            Self::Standby(_) => true,
+            Self::Standby(progress) => progress.failure_of_database().is_none(),
             // It may not have applied the deletions.
             Self::AwaitsRepair(_) | Self::Halted(_) | Self::Failed(_) => false,
         }
+    }
+
+    /// Returns whether a database may be asked to make its commits durable.
+    pub(crate) fn may_sync(&self) -> bool {
+        match self {
+            Self::Serving | Self::Diverged(_) | Self::AwaitsRepair(_) | Self::Halted(_) => true,
+            Self::Standby(progress) => progress.failure_of_database().is_none(),
+            Self::Failed(_) => false,
+        }
+    }
+
+    /// Returns the outcome of a trial that must not run, because a database has failed at an earlier one, and so is never used again.
+    /// Its member still stores the snapshot, votes, and reports that failure. Any other load stops it, and the next start repeats that.
+    pub(super) fn skip_load(&self, is_trial: bool) -> Result<Option<ForeignLoad>, StopReason> {
+        let Self::Standby(progress) = self else { return Ok(None) };
+        let Some(failure) = progress.failure_of_database() else { return Ok(None) };
+        if is_trial {
+            return Ok(Some(ForeignLoad::Plain(Err(failure.to_owned()))));
+        }
+        let source = std::io::Error::other(format!("it has failed its trial ({failure}), so start this node again"));
+        Err(StopReason::Machine(Arc::new(MachineError::Failed { action: "load the state of its build", source })))
     }
 
     /// If the state machine has halted at an entry, loading a snapshot shows whether it may continue. If it has failed, its group is

@@ -6,7 +6,7 @@ use raft_actor_core::{LogIndex, NodeId, SnapshotMeta};
 use tokio::sync::watch;
 
 use super::messages::MachineReportRecipients;
-use crate::builds::StandbyProgress;
+use crate::builds::{LoadOutcome, StandbyProgress};
 use crate::clock::Clock;
 use crate::latency::Histogram;
 use crate::member_recipient::MemberRecipient;
@@ -31,6 +31,15 @@ pub(crate) struct OwnDuty {
     pub(crate) has_been_in_charge: bool,
     /// The operator has accepted that this member runs all commands through this entry, whichever build was in charge.
     pub(crate) replays_through: LogIndex,
+    pub(crate) is_on_disk: bool,
+}
+
+impl OwnDuty {
+    /// Returns the progress of a member that begins to stand by with its state at this entry.
+    pub(crate) fn progress_at(&self, load: LoadOutcome, reached: LogIndex) -> StandbyProgress {
+        let database = if self.is_on_disk { Some(reached) } else { None };
+        StandbyProgress { database, ..StandbyProgress::new(load, reached, self.has_been_in_charge) }
+    }
 }
 
 /// Everything that the actor needs besides the state machine.

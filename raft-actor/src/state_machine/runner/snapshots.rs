@@ -11,11 +11,12 @@ use super::service_state::ServiceState;
 use crate::builds::{LoadOutcome, StandbyProgress, Unverified};
 use crate::callers::StopReason;
 use crate::state_machine::api::machine::StateMachine;
-use crate::state_machine::api::on_disk::{MachineError, cannot_erase};
-use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotStore};
+use crate::state_machine::api::on_disk::cannot_erase;
+use crate::state_machine::formats::snapshots::{ReceivedSnapshot, SnapshotError, SnapshotFile, SnapshotStore};
 use crate::state_machine::parts::background::Priority;
 use crate::state_machine::parts::guard::judge_foreign_load;
-use crate::state_machine::parts::guard::{Guarded, StateGuard};
+use crate::state_machine::parts::guard::{AnyState, Guarded, StateGuard};
+use crate::state_machine::parts::migrating::ForeignLoad;
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::{self, CheckState, StreamedSnapshot};
 use crate::state_machine::parts::{disk_commits, saving};
@@ -29,6 +30,10 @@ pub(crate) struct Restored {
     /// What this build has made of it, if another one is in charge.
     foreign: Option<LoadOutcome>,
     unverified: Option<Box<Unverified>>,
+}
+
+fn judge_trial(state: &dyn AnyState, snapshot: &SnapshotFile, trial: Option<ForeignLoad>) -> Option<LoadOutcome> {
+    Some(judge_foreign_load(state, snapshot, trial?))
 }
 
 impl<S: StateMachine> MachineRunner<S> {
@@ -134,16 +139,19 @@ impl<S: StateMachine> MachineRunner<S> {
         let mut body = snapshots.body(&file);
         let mut sessions = saving::load_sessions(&mut body).map_err(unusable)?;
         let machine = &mut self.state.machine;
-        let (sessions, unread, foreign) = if self.duty.executable.is_some_and(|own| sessions.charge.excludes(own)) {
-            let loaded = saving::load_foreign(machine, (&mut sessions, &mut body), preloaded);
-            (sessions, Default::default(), Some(judge_foreign_load(machine, &file, loaded)))
-        } else {
+        let is_trial = sessions.begin_trial(self.duty.executable);
+        let mut trial = self.service.skip_load(is_trial)?;
+        let mut unread = Default::default();
+        if !is_trial {
             let loaded = saving::load_past(machine, known, (sessions, &mut body), decoder_error, preloaded);
-            let (sessions, unread) = loaded.map_err(unusable)?;
-            (sessions, unread, None)
-        };
+            (sessions, unread) = loaded.map_err(unusable)?;
+        } else if trial.is_none() {
+            trial = Some(saving::load_foreign(machine, (&mut sessions, &mut body), preloaded));
+        }
         drop(body);
-        saving::confirm_loaded(self.state.machine.on_disk(), file.meta(), &sessions).map_err(unusable)?;
+        let must_commit =
+            saving::confirm_loaded(machine.on_disk(), file.meta(), &mut sessions, &mut trial).map_err(unusable)?;
+        let foreign = judge_trial(machine, &file, trial);
         let file = match unadopted {
             Some(received) => {
                 drop(file);
@@ -155,18 +163,11 @@ impl<S: StateMachine> MachineRunner<S> {
         if unverified.is_none() {
             self.guard.with(|guard| guard.examine_received(&self.state, &file, &unread));
         }
-        self.commit_loaded_state().map_err(|error| StopReason::Machine(Arc::new(error)))?;
+        if must_commit {
+            let state = &mut self.state;
+            state.commits.commit_loaded(state.machine.on_disk(), &state.covered, state.sessions.shared())?;
+        }
         Ok(Restored { position: self.state.covered.position, foreign, unverified })
-    }
-
-    /// If the state machine is on disk, commits the state that it has loaded, and makes it durable.
-    fn commit_loaded_state(&mut self) -> Result<(), MachineError> {
-        // The state machine may have replaced its files, and its records with them.
-        self.state.commits.rewrite_records();
-        self.state.commit()?;
-        // Without this sync, a crash could bring back an older state, while the entries after it may already be compacted
-        // from the log.
-        self.state.machine.on_disk().map_or(Ok(()), disk_commits::sync)
     }
 
     /// Serves again, whatever has stopped it, because the state of another member has replaced its own. Halts if that has lost values.
@@ -175,7 +176,7 @@ impl<S: StateMachine> MachineRunner<S> {
             return;
         }
         if let Some(load) = foreign {
-            let progress = StandbyProgress::new(load, position.index, self.duty.has_been_in_charge);
+            let progress = self.duty.progress_at(load, position.index);
             self.follow_charge_of_snapshot(Some(StandbyProgress { unverified, ..progress }));
             return self.feedback.restored(position);
         }

@@ -54,8 +54,9 @@ pub(super) struct Rollbacks {
 }
 
 impl Rollbacks {
-    fn may_await_snapshot_at(&self, index: LogIndex) -> bool {
-        index != self.halted_all_at && !self.has_diverged
+    /// While a build is in charge, no other one applies the command, so no member could give such a snapshot.
+    fn may_await_snapshot_at(&self, index: LogIndex, sessions: &CachedSessions) -> bool {
+        index != self.halted_all_at && !self.has_diverged && !sessions.has_build_in_charge()
     }
 }
 
@@ -91,7 +92,7 @@ impl<S: StateMachine> MachineState<S> {
         let mut ctx = self.sessions.apply_context(position);
         ctx.nesting.variants = Some(&mut self.variants);
         ctx.nesting.handlers = supervisor;
-        ctx.nesting.may_await_snapshot = self.rollbacks.may_await_snapshot_at(position.index);
+        ctx.nesting.may_await_snapshot = self.rollbacks.may_await_snapshot_at(position.index, &self.sessions);
         if S::needs_date_and_random() {
             ctx.nesting.set_date_and_seed(self.sessions.date_and_seed());
         }

@@ -37,7 +37,8 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 ///
 /// All methods run where the state machine runs, and never at the same time: on its actor, or on another thread
 /// while a snapshot is loaded. After an error or a panic in any of them, the framework does not use the machine again
-/// and stops its group. Effects that were not committed may be missing at the next start.
+/// and stops its group. Effects that were not committed may be missing at the next start. The member of a failed [trial](#releases)
+/// keeps running, but neither commits, syncs, loads nor reads the database again.
 ///
 /// # What else to implement
 /// | method | what it must do |
@@ -72,6 +73,16 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 /// A crash may lose the latest commits. The node can replay them, because it deletes a log entry only after [`sync`](OnDisk::sync) has
 /// made the entry's effect durable. If a crash interrupts the loading of a snapshot, the node loads the snapshot again. A node refuses to
 /// start with a database that does not match its log.
+///
+/// # Releases
+/// The records name the [build in charge](crate::manual::operate::deploying), and no other build applies a command.
+///
+/// - **After a restart of all nodes together, the next build continues with the same files**, without a `load`. So your function that
+///   opens them must fail if it cannot use them, and must change nothing that the earlier build needs.
+/// - In a rolling restart, the next build loads a snapshot of the earlier one as a *trial*, which overwrites the database. If another
+///   build then starts on that node, it loads that snapshot again. So each build must be able to open what a `load` of the next one has
+///   left, at least far enough to return the records and to `load`.
+/// - A node calls `sync` when it stops, and about five seconds after the last command.
 ///
 /// # Limits and costs
 /// - Each change is written twice: to the log and to the database. The log must be on disk too, so give the node a data directory.
@@ -206,6 +217,7 @@ pub(crate) use start::{CommandCheck, MigrationHooks};
 /// |---|---|
 /// | is ahead of the snapshot, and within the log | the node continues with the next entry |
 /// | is behind the snapshot, because it is empty or an older copy | the node loads the snapshot |
+/// | was overwritten by the trial of another build | the node loads the snapshot |
 /// | is behind the first entry of the log, and no snapshot fills the gap | `StartError::SnapshotMissing` |
 /// | is ahead of the log | `StartError::MachineMismatch`, because the log has lost entries or belongs to another node |
 /// | is ahead of a log that is known to be damaged | the node takes a snapshot of the database, and gets the remaining entries from its peers |
@@ -233,7 +245,7 @@ pub trait OnDisk {
     fn records(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>>;
 
     /// Makes all commits durable. Nothing to do if every [`commit`](OnDisk::commit) is durable already. Called before
-    /// the log is compacted up to the machine's state.
+    /// the log is compacted up to the machine's state, and before another build may continue with it.
     ///
     /// # Errors
     /// As for [`commit`](OnDisk::commit).
@@ -286,7 +298,7 @@ pub trait OnDisk {
     /// state. `is_backup` says whether a [restore](crate::backup::restore) has begun the cluster with it.
     ///
     /// # Errors
-    /// If this build must not continue from that state. The member stops, or does not start.
+    /// If this build must not continue from that state. The member stops, or does not start. A standby only fails its trial.
     fn on_loaded(&mut self, is_backup: bool) -> io::Result<()> {
         let _ = is_backup;
         Ok(())

@@ -5,10 +5,12 @@
 use std::io;
 use std::ops::DerefMut;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use raft_actor_core::{LogIndex, LogPosition, SnapshotMeta};
 
 use super::sessions::{Sessions, SharedSessions};
+use crate::callers::StopReason;
 use crate::state_machine::api::on_disk::{LastCommit, MachineError, OnDisk, Records, StateOwner};
 use crate::state_machine::api::panics::panic_message;
 
@@ -108,6 +110,21 @@ impl DiskCommits {
         commit(disk, &self.owner, covered, sessions.lock(), &mut self.stored, &self.last_commit)?;
         self.note_committed(applied);
         Ok(())
+    }
+
+    /// Commits a snapshot that was just loaded, and makes it durable. `disk` is `None` for a state in memory.
+    pub(crate) fn commit_loaded(
+        &mut self,
+        disk: Option<&mut dyn OnDisk>,
+        covered: &SnapshotMeta,
+        sessions: &SharedSessions,
+    ) -> Result<(), StopReason> {
+        let Some(disk) = disk else { return Ok(()) };
+        // The state machine may have replaced its files, and its records with them.
+        self.rewrite_records();
+        // Without the sync, a crash could bring back an older state, while the entries after it may already be compacted from the log.
+        let stored = self.commit(disk, covered, sessions).and_then(|()| sync(disk));
+        stored.map_err(|error| StopReason::Machine(Arc::new(error)))
     }
 
     /// Like [`commit`](Self::commit), after a command within a batch. The machine may keep the transaction open.

@@ -3,8 +3,8 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | 0 | version (u8): 5 if there are records of kind 5, otherwise 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients and keys, bytes of answers (u64 each); from version 3 on, the version of commands (u32); from version 4 on, the revision (u32); name of the cluster |
-//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery; `history`, from revision 5 on; `calendar`, once a leader has written a date |
+//! | 0 | version (u8): 6 after the first switch, otherwise 5 if there are records of kind 5, otherwise 4 if the group uses a revision, otherwise 3 if it uses a version of its commands, otherwise 2 if there are records of kind 4, otherwise 1; group, term and index of the last applied entry, log time in ms, number of clients and keys, bytes of answers (u64 each); from version 3 on, the version of commands (u32); from version 4 on, the revision (u32); name of the cluster |
+//! | 1 | MessagePack map: `configuration`, the one in force at that entry; `configured_at`, its position in the log; `variants`, those of the applied commands; `gaps`, after a restore or a recovery; `history`, from revision 5 on; `calendar`, once a leader has written a date; `charge`, after the first switch; `loaded_by`, the executable of a standby that has loaded the database from a snapshot |
 //! | 2, name | a client: end of its lifetime in ms of log time, the sequence number through which it has its answers (u64 each) |
 //! | 3, length of the name (u8), name, sequence number (u64) | an answer that the client received |
 //! | 4, hash of the name (u64) | an evicted client: end of its lifetime in ms of log time (u64) |
@@ -22,6 +22,7 @@ use raft_actor_core::{Configuration, GroupId, LogIndex, LogPosition, SnapshotMet
 use serde::{Deserialize, Serialize};
 
 use super::StoredState;
+use crate::builds::Charge;
 use crate::encoding::{decode_record, encode_to_vec};
 use crate::history::{HistoryId, IndexGaps};
 use crate::state_machine::api::on_disk::{MachineError, RecordChanges, StateOwner};
@@ -29,9 +30,11 @@ use crate::state_machine::api::variants::AppliedVariants;
 use crate::state_machine::formats::versions::Versions;
 use crate::state_machine::parts::sessions::{Calendar, SessionKey, SessionValue, Sessions};
 
-/// The newest format version of the records that this build writes and reads. It is written for groups that have
-/// idempotency keys.
-pub(super) const VERSION: u8 = 5;
+/// The newest format version of the records that this build writes and reads. It is written after the first switch, because earlier
+/// builds would skip the build in charge.
+pub(super) const VERSION: u8 = 6;
+/// The format version for groups that have idempotency keys.
+const VERSION_WITH_KEYS: u8 = 5;
 /// The format version for groups that use a revision.
 const VERSION_WITH_REVISION: u8 = 4;
 /// The format version for groups that use a version of their commands.
@@ -89,6 +92,10 @@ struct StoredMembers {
     history: HistoryId,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     calendar: Option<Arc<Calendar>>,
+    #[serde(default, skip_serializing_if = "Charge::is_unset")]
+    charge: Charge,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    loaded_by: Option<u64>,
 }
 
 /// Returns the records that have to be written with the entries applied since `stored`.
@@ -105,7 +112,8 @@ pub(super) fn changed_records(
     let extent = sessions.usage();
     let commands_version = sessions.versions();
     let version = match (commands_version, sessions.has_evicted()) {
-        _ if sessions.has_keys() => VERSION,
+        _ if sessions.charge.since > LogIndex::ZERO => VERSION,
+        _ if sessions.has_keys() => VERSION_WITH_KEYS,
         (Versions { revision: 1.., .. }, _) => VERSION_WITH_REVISION,
         (Versions { commands: 1.., .. }, _) => VERSION_WITH_COMMANDS,
         (_, true) => VERSION_WITH_EVICTED,
@@ -113,7 +121,10 @@ pub(super) fn changed_records(
     };
     let head = HeadRecord { owner, position, time_ms, extent, version, commands_version };
     let mut changes = vec![(vec![HEAD], Some(head.encode()))];
-    if sessions.variants.note_stored() || stored.is_none_or(|stored| stored.configured_at != *configured_at) {
+    let switched_at = sessions.charge.since;
+    let is_outdated =
+        |stored: StoredRecordTracker| stored.configured_at != *configured_at || stored.position.index < switched_at;
+    if sessions.variants.note_stored() || stored.is_none_or(is_outdated) {
         let variants = sessions.variants.clone();
         let gaps = sessions.gaps.clone();
         let history = sessions.history;
@@ -124,6 +135,8 @@ pub(super) fn changed_records(
             gaps,
             history,
             calendar: sessions.calendar.clone(),
+            charge: sessions.charge.clone(),
+            loaded_by: sessions.loaded_by,
         };
         let members = encode_to_vec(&members).map_err(|error| MachineError::Failed {
             action: "be given the list of the members",
@@ -171,12 +184,14 @@ pub(super) fn read(records: Vec<(Vec<u8>, Vec<u8>)>, owner: &StateOwner) -> Resu
     if sessions.usage() != head.extent {
         return Err(damaged("there are more or fewer sessions than there were"));
     }
-    let StoredMembers { configuration, configured_at, variants, gaps, history, calendar } =
+    let StoredMembers { configuration, configured_at, variants, gaps, history, calendar, charge, loaded_by } =
         members.ok_or(damaged("the list of the members is missing"))?;
     sessions.variants = variants;
     sessions.gaps = gaps;
     sessions.history = history;
     sessions.calendar = calendar;
+    sessions.charge = charge;
+    sessions.loaded_by = loaded_by;
     let covered = SnapshotMeta { position: head.position, configuration, configured_at };
     if configured_at > covered.position || covered.position == LogPosition::ZERO {
         return Err(damaged("they contradict each other"));

@@ -7,6 +7,7 @@ use raft_actor_core::{Configuration, GroupId, Term};
 
 use super::records::VERSION;
 use super::*;
+use crate::builds::{BuildId, Charge, Release, Switch};
 use crate::state_machine::api::variants::{ProbeDecoder, VariantRecorder};
 use crate::state_machine::formats::entry::{CLIENT_BYTES_MAX, LeaderStamp, SessionHeader};
 use crate::state_machine::formats::versions::Versions;
@@ -24,6 +25,15 @@ const VERSION_2: [&str; 5] = [
     "0262 ef030000000000000100000000000000",
     "0301620000000000000002 616e737765722032",
     "04af63dc4c8601ec8c ee03000000000000",
+];
+
+/// Records of version 6, which the executable 0xb has written in a trial. The executable 0xa is in charge since entry 2.
+const VERSION_6: [&str; 2] = [
+    "00 0603000000000000000200000000000000020000000000000000000000000000000000000000000000000000000000000000000000080000006261\
+     6e6b",
+    "01 84ad636f6e66696775726174696f6e82a6766f74657273920102a96164647265737365738201a9736f6d65776865726502a9736f6d65776\
+     8657265ad636f6e666967757265645f617482a47465726d02a5696e64657801a663686172676582a772656c656173659183aa657865637574\
+     61626c650aac617263686974656374757265a3783836a772656c65617365c0a573696e636502a96c6f616465645f62790b",
 ];
 
 /// Stores records in memory, and fails if the test asks for it.
@@ -112,6 +122,11 @@ impl MachineWithState {
     fn commit(&mut self, index: u64) -> Result<(), MachineError> {
         self.covered.position = at(index);
         commit(&mut self.keeper, &owner(), &self.covered, &mut self.sessions, &mut self.stored, &LastCommit::default())
+    }
+
+    fn in_hexadecimal(&self) -> Vec<String> {
+        let digits = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        self.keeper.records.iter().map(|(key, value)| format!("{} {}", digits(key), digits(value))).collect()
     }
 
     /// Checks that a restart would restore the last applied entry, the members and the sessions.
@@ -271,18 +286,45 @@ fn records_of_version_2_are_read() {
     }
     whole.once("b", 2, 1, 7);
     whole.commit(2).expect("it works");
-    let written: Vec<String> = whole
-        .keeper
-        .records
-        .iter()
-        .map(|(key, value)| {
-            let digits = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-            format!("{} {}", digits(key), digits(value))
-        })
-        .collect();
-    assert_eq!(written, VERSION_2);
+    assert_eq!(whole.in_hexadecimal(), VERSION_2);
     let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
     assert!(!held.sessions.may_begin("a", 7, true) && held.sessions.may_begin("c", 7, true));
+}
+
+fn charge_of(executable: u64, since: u64) -> Charge {
+    let build = BuildId { executable, architecture: "x86".to_owned(), ..BuildId::default() };
+    Switch::to(Release::of(&build, [])).charge_at(LogIndex::new(since))
+}
+
+/// The records are those that the first build with version 6 wrote.
+#[test]
+fn records_of_version_6_are_read() {
+    let mut whole = MachineWithState::new();
+    whole.sessions.raise_versions(Versions { commands: 0, revision: 8 });
+    whole.sessions.charge = charge_of(0xa, 2);
+    assert!(whole.sessions.begin_trial(Some(0xb)));
+    whole.commit(2).expect("it works");
+    assert_eq!(whole.in_hexadecimal(), VERSION_6);
+    let held = read_stored(&whole.keeper, &owner()).expect("they are right").expect("something was committed");
+    assert_eq!(held.sessions.charge, charge_of(0xa, 2));
+    assert_eq!([0xa, 0xb].map(|own| held.sessions.is_trial_of_other(Some(own))), [true, false]);
+}
+
+/// Until then, an earlier release can return.
+#[test]
+fn only_a_switch_raises_records_to_version_6_and_each_one_is_stored() {
+    let mut whole = MachineWithState::new();
+    whole.sessions.raise_versions(Versions { commands: 0, revision: 7 });
+    whole.commit(2).expect("it works");
+    assert_eq!(whole.keeper.records[&vec![0]][0], 4);
+    for (executable, index) in [(0xa, 3), (0xb, 7)] {
+        whole.sessions.charge = charge_of(executable, index);
+        whole.commit(index + 1).expect("it works");
+        assert_eq!(whole.keeper.records[&vec![0]][0], 6);
+        whole.check();
+        whole.commit(index + 2).expect("it works");
+        assert_eq!(whole.keeper.written, 1);
+    }
 }
 
 /// A build that does not know versions of commands refuses these records, because it would apply later commands in
@@ -329,7 +371,7 @@ fn records_of_later_version_or_other_group_fail() {
         records.insert(vec![77], Vec::new());
         records.get_mut(&vec![0]).expect("it is there")[0] = VERSION + 1;
     });
-    assert!(matches!(later, Some(MachineError::Version { found: 6, supported: 5 })), "{later:?}");
+    assert!(matches!(later, Some(MachineError::Version { found: 7, supported: 6 })), "{later:?}");
     for other in [StateOwner { group: GroupId::new(4), ..owner() }, StateOwner { cluster: "shop".into(), ..owner() }] {
         let error = read_stored(&whole.keeper, &other).expect_err("it is another's");
         let said = format!("holds the state of group 3 of the cluster \"bank\", not of {other}; start each");

@@ -443,6 +443,15 @@ impl Record {
         self.content.build = self.own.unwrap_or_default();
     }
 
+    /// This build takes charge of a database at this entry. Call this before [`on_switch`](Self::on_switch), which stores the record.
+    pub(super) fn on_database_switched(&mut self, index: LogIndex) {
+        let was_other_in_charge =
+            self.content.in_charge.is_some() && self.content.in_charge != self.own.map(Build::executable);
+        if was_other_in_charge || self.content.inherited.is_rebuilding {
+            self.take_over_database(index);
+        }
+    }
+
     fn take_over_database(&mut self, applied: LogIndex) {
         self.take_over();
         self.content.inherited.is_rebuilding = false;

@@ -126,7 +126,7 @@ impl ComparisonPlan {
 /// How a state on disk goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DatabaseStart {
-    /// The state is in memory, or its record cannot tell builds apart.
+    /// The state is in memory, its record cannot tell builds apart, or the member is a standby.
     Unguarded,
     /// This build continues with the database.
     TakeOver,
@@ -286,8 +286,12 @@ impl Start<'_> {
     fn database(&self) -> DatabaseStart {
         let Self { rules, found, record } = self;
         let can_tell_builds_apart = rules.build.is_some() && found.record.is_some();
-        if rules.is_in_memory || !can_tell_builds_apart || !rules.may_take_snapshots {
+        if rules.is_in_memory || !can_tell_builds_apart || !rules.may_take_snapshots || found.is_standby {
             return DatabaseStart::Unguarded;
+        }
+        // All commands up to the next switch are its own.
+        if found.is_in_charge {
+            return DatabaseStart::TakeOver;
         }
         let is_emptied = found.is_emptied || record.is_rebuilding;
         // Without a record, the earlier build is unknown. A recovery also empties a database, and must not halt.
@@ -357,10 +361,16 @@ impl Start<'_> {
         let inherits_snapshot = applies_entries && self.may_have_new_build() && self.has_record();
         let inherits_database = takes_database && self.follows_other_build();
         if inherits_snapshot || inherits_database {
-            self.found.applied
-        } else {
-            self.record.inherited_through.min(self.found.applied)
+            return self.found.applied;
         }
+        // The last run may have ended before the snapshot that follows a switch.
+        let switched_at = if takes_database { self.found.switched_at } else { LogIndex::ZERO };
+        let recorded = if self.found.is_standby && !self.rules.is_in_memory {
+            LogIndex::ZERO
+        } else {
+            self.record.inherited_through
+        };
+        recorded.min(self.found.applied).max(switched_at)
     }
 
     fn results_kept_through(&self, phase: &FirstPhase) -> Option<LogIndex> {

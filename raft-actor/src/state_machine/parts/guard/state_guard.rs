@@ -15,7 +15,8 @@ use super::replay::{ReplayCheck, ReplayMode, ReplayStep};
 use super::rules::GuardRules;
 use super::setup::GuardSetup;
 use super::skipped_fields::SkippedFields;
-use super::start_decision::{FoundState, GuardStart, StateAtStart};
+use super::start_decision::{DatabaseStart, FoundState, GuardStart, StateAtStart};
+use crate::builds::Charge;
 use crate::callers::Fault;
 use crate::clock::Clock;
 use crate::encoding::skipped::Unread;
@@ -167,7 +168,13 @@ impl StateGuard {
     }
 
     /// See [`Record::on_switch`].
-    pub(crate) fn on_switch(&mut self, index: LogIndex) {
+    pub(crate) fn on_switch(&mut self, charge: &Charge) {
+        let index = charge.since;
+        if !self.setup.rules.is_in_memory && charge.release.is_some() {
+            // The charge keeps the commands of other builds away from here on.
+            self.foreign_commands = ForeignCommands::new(DatabaseStart::TakeOver);
+            self.record.on_database_switched(index);
+        }
         self.record.on_switch(index);
     }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, prefetch};
 
 use super::{Calendar, DuplicateCheck, Sessions, SharedSessions};
+use crate::builds::{Charge, Switch};
 use crate::clock::unix_millis;
 use crate::history::{HistoryId, IndexGaps};
 use crate::state_machine::api::apply_context::ApplyContext;
@@ -26,6 +27,7 @@ pub(crate) struct CachedSessions {
     gaps: IndexGaps,
     history: HistoryId,
     calendar: Option<Arc<Calendar>>,
+    has_build_in_charge: bool,
 }
 
 impl CachedSessions {
@@ -36,8 +38,23 @@ impl CachedSessions {
         let gaps = sessions.gaps.clone();
         let history = sessions.history;
         let calendar = sessions.calendar.clone();
+        let has_build_in_charge = sessions.charge.release.is_some();
         drop(sessions);
-        Self { shared, time_ms, versions, gaps, history, calendar }
+        Self { shared, time_ms, versions, gaps, history, calendar, has_build_in_charge }
+    }
+
+    /// Applies the switch at this index, and returns the new charge. That ends a trial.
+    pub(crate) fn enter_switch(&mut self, switch: &Switch, index: LogIndex) -> Charge {
+        let charge = switch.charge_at(index);
+        self.has_build_in_charge = charge.release.is_some();
+        let mut sessions = self.shared.lock();
+        sessions.charge = charge.clone();
+        sessions.loaded_by = None;
+        charge
+    }
+
+    pub(crate) fn has_build_in_charge(&self) -> bool {
+        self.has_build_in_charge
     }
 
     /// Continues with the sessions of a snapshot.
