@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use raft_actor::handle::BuildStatus;
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{ApplyContext, Digest, OnDisk, RaftHandle, Records, Snapshot, StateMachine};
+use raft_actor::{ApplyContext, Digest, OnDisk, RaftClient, RaftHandle, Records, Snapshot, StateMachine};
 use raft_test_clusters::TcpCluster;
 use raft_test_support::wait::wait_until;
 

@@ -18,6 +18,15 @@ const NEW: &str = "00000002";
 
 const PANICS: Function<i64, ()> = Function::new("sell", |_, _| panic!("it is a bad build"));
 
+const WITH_NOTE: Function<i64, ()> = Function::new("sell", |db, cents| {
+    db.run(Statement::new("INSERT INTO sales VALUES (?, 'web')").bind(cents + 5))?;
+    Ok(())
+});
+
+fn migrating(directory: &Path) -> std::io::Result<Sqlite> {
+    Sqlite::open(directory, SCHEMA)?.with_function(WITH_NOTE).with_migrations(["ALTER TABLE sales ADD note"])
+}
+
 fn old(host: HostBuilder) -> HostBuilder {
     host.executable(1)
 }
@@ -162,13 +171,6 @@ async fn old_build_returns_to_a_node_after_its_trial() {
 
 #[actix_rt::test]
 async fn early_use_of_a_column_fails_the_call_and_halts_no_member() {
-    const WITH_NOTE: Function<i64, ()> = Function::new("sell", |db, cents| {
-        db.run(Statement::new("INSERT INTO sales VALUES (?, 'web')").bind(cents + 5))?;
-        Ok(())
-    });
-    let migrating = |directory: &Path| {
-        Sqlite::open(directory, SCHEMA)?.with_function(WITH_NOTE).with_migrations(["ALTER TABLE sales ADD note"])
-    };
     let mut cluster = after_ten_sales(3).await;
     for id in 1..=2 {
         cluster.restart(id, migrating).await;
@@ -184,16 +186,62 @@ async fn early_use_of_a_column_fails_the_call_and_halts_no_member() {
 }
 
 #[actix_rt::test]
+async fn first_call_after_a_restart_meets_the_migrated_tables() {
+    let mut cluster = after_ten_sales(1).await;
+    cluster.restart(1, migrating).await;
+    sell_for_100(&cluster, 1).await;
+    assert_new_fee_after(cluster, 1_105).await;
+}
+
+#[actix_rt::test]
+async fn old_build_starts_again_if_the_new_one_cannot_open_the_databases() {
+    let mut cluster = after_ten_sales(3).await;
+    stop_all(&mut cluster).await;
+    for id in 1..=3 {
+        assert!(Sqlite::open(cluster.state_dir(id), "CREATE TABLE sales (euros)").is_err());
+    }
+    cluster.adjust = old;
+    cluster.restart_all(shop::<0>()).await;
+    sell_for_100(&cluster, 1).await;
+    assert_eq!(cluster.select(TOTAL).await, "1100");
+    cluster.hosts.shut_down().await;
+}
+
+fn bad(directory: &Path) -> std::io::Result<Sqlite> {
+    Ok(Sqlite::open(directory, SCHEMA)?.with_function(PANICS))
+}
+
+/// The build 3 has taken charge, and all members have stopped after its panic. Also returns the last leader.
+async fn after_a_panic(members: u64) -> (Cluster, u64) {
+    let mut cluster = after_ten_sales(members).await;
+    stop_all(&mut cluster).await;
+    cluster.adjust = |host| host.executable(3);
+    cluster.restart_all(bad).await;
+    await_charge(&cluster, "00000003").await;
+    let leader = cluster.hosts.leader().await;
+    cluster.node(leader).write(vec![PANICS.with(100).into()]).await.expect_err("the leader stops");
+    stop_all(&mut cluster).await;
+    (cluster, leader)
+}
+
+#[actix_rt::test]
+async fn bad_build_hands_its_database_over() {
+    let (mut cluster, leader) = after_a_panic(3).await;
+    cluster.adjust = |host| host.executable(3).only_hand_over();
+    cluster.restart(leader, bad).await;
+    cluster.adjust = |host| new(host).accept_replay("00000003");
+    for id in (1..=3).filter(|id| *id != leader) {
+        cluster.restart(id, shop::<5>()).await;
+    }
+    wait_until(|| builds(&cluster, leader).in_charge.as_deref() == Some(NEW)).await;
+    cluster.restart(leader, shop::<5>()).await;
+    assert_new_fee_after(cluster, 1_105).await;
+}
+
+#[actix_rt::test]
 async fn corrected_build_replays_only_the_call_that_has_panicked() {
     for members in [1, 3] {
-        let mut cluster = after_ten_sales(members).await;
-        stop_all(&mut cluster).await;
-        cluster.adjust = |host| host.executable(3);
-        cluster.restart_all(|directory: &Path| Ok(Sqlite::open(directory, SCHEMA)?.with_function(PANICS))).await;
-        await_charge(&cluster, "00000003").await;
-        let leader = cluster.hosts.leader().await;
-        cluster.node(leader).write(vec![PANICS.with(100).into()]).await.expect_err("the leader stops");
-        stop_all(&mut cluster).await;
+        let (mut cluster, _) = after_a_panic(members).await;
         cluster.adjust = new;
         cluster.restart_all(shop::<5>()).await;
         await_reason(&cluster, 1, "accept_replay set to 00000003").await;

@@ -52,6 +52,12 @@ impl Member {
         self.status.mark_urgent();
     }
 
+    /// Returns whether the leader of a database has to wait with its first preamble, and so with its commands and reads: until its founders
+    /// have one build, or until it has taken charge, because its build may have a migration.
+    pub(super) fn awaits_build(&self) -> bool {
+        self.versions.has_preambles() && (self.condition.builds.has_odd_founder || self.condition.service.is_standby())
+    }
+
     pub(super) fn set_build_condition(&mut self, builds: BuildCondition) {
         self.links.handles.queue.refuse_unread_fields(builds.is_on);
         let before = &self.condition.builds;

@@ -220,8 +220,7 @@ impl Member {
         }
         if self.raft.role() == Role::Leader {
             // The entry of a version may have a date.
-            let awaits_founders = self.condition.builds.has_odd_founder && self.versions.has_preambles();
-            if self.versions.may_rise() && (awaits_founders || self.awaits_clocks()) {
+            if self.versions.may_rise() && (self.awaits_build() || self.awaits_clocks()) {
                 self.versions.prolong_first_wait(turn.now);
             } else {
                 let has_unapplied_noop = self.proposals.has_unapplied_noop();
