@@ -1,10 +1,48 @@
 //! What `raftctl` says and does for a group that runs one build at a time.
 
+use std::collections::BTreeMap;
+
 use raft_actor::handle::{NotCompared, StateCheck};
 
 use super::errors::Failure;
 use super::node_client::NodeClient;
-use super::reports::Status;
+use super::reports::{Groups, Status};
+use super::tables::{format_id_set, format_ids};
+use super::user_text::printable;
+
+/// Maximum number of sentences about a rollout, and of the groups that one of them names.
+const SENTENCES_MAX: usize = 12;
+const NAMED_MAX: usize = 16;
+
+/// Returns a sentence for each build in charge, each set of standbys and each reason to wait. Without a rollout, there is none.
+pub(super) fn describe_rollout(listing: &Groups) -> Vec<String> {
+    let rows = listing.groups.iter().map(|group| (group.shard.map_or(group.raft.group.get(), u64::from), &group.raft));
+    if rows.clone().all(|(_, row)| row.standbys.is_empty() && row.switch_waits.is_none()) {
+        return Vec::new();
+    }
+    let mut by_sentence = BTreeMap::<(u8, String), Vec<u64>>::new();
+    for (number, row) in rows {
+        let sentences = [
+            row.build_in_charge.as_ref().map(|build| format!("build {} is in charge", printable(build))),
+            format_ids(&row.standbys).map(|hosts| format!("the standbys are on node {hosts}")),
+            row.switch_waits.as_ref().map(|reason| format!("the switch waits: {}", printable(reason))),
+        ];
+        for (order, sentence) in (0..).zip(sentences) {
+            sentence.into_iter().for_each(|sentence| by_sentence.entry((order, sentence)).or_default().push(number));
+        }
+    }
+    let kind = if listing.directory.is_some() { "shard" } else { "group" };
+    let describe = |((_, sentence), numbers): (&(u8, String), &Vec<u64>)| match numbers.len() {
+        count if count > NAMED_MAX => format!("In {count} {kind}s, {sentence}."),
+        1 => format!("In {kind} {}, {sentence}.", numbers[0]),
+        _ => format!("In the {kind}s {}, {sentence}.", format_id_set(numbers)),
+    };
+    let mut lines = Vec::from_iter(by_sentence.iter().take(SENTENCES_MAX).map(describe));
+    if by_sentence.len() > SENTENCES_MAX {
+        lines.push(format!("raftctl --json groups has the builds of all {kind}s."));
+    }
+    lines
+}
 
 fn is_standby(status: &Status) -> bool {
     status.builds.as_ref().is_some_and(|builds| builds.is_standby)
@@ -37,6 +75,22 @@ mod tests {
 
     use crate::reports::Status;
     use crate::tables::format_status;
+
+    #[test]
+    fn groups_with_one_state_of_a_rollout_share_a_sentence() {
+        let row = |group: u64, build: &str, standbys: &[u64], waits: Option<&str>| json!({ "group": group, "voters": [1, 2, 3], "learners": [], "build_in_charge": build, "standbys": standbys, "switch_waits": waits });
+        let describe =
+            |rows| super::describe_rollout(&serde_json::from_value(json!({ "groups": rows })).expect("valid"));
+        assert_eq!(describe(vec![row(1, "a", &[], None)]), [""; 0]);
+        assert_eq!(
+            describe(vec![row(1, "a", &[2], Some("node 2 holds it")), row(2, "a", &[], None)]),
+            [
+                "In the groups 1, 2, build a is in charge.",
+                "In group 1, the standbys are on node 2.",
+                "In group 1, the switch waits: node 2 holds it."
+            ]
+        );
+    }
 
     #[test]
     fn status_shows_the_builds_and_what_the_switch_waits_for() {

@@ -19,7 +19,18 @@ const GROUPS_AT_ONCE: usize = 16;
 
 pub(super) fn status(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let status = node.status()?;
-    out.print(|| tables::format_status(&status), [status.json()])
+    let text = || {
+        let mut text = tables::format_status(&status);
+        // The status is that of one group, and a rollout concerns all groups of the host.
+        if node.group().is_none()
+            && let Ok(listing) = node.get::<Groups>("/raft/groups")
+            && (listing.directory.is_some() || listing.groups.len() > 1)
+        {
+            text.extend(builds::describe_rollout(&listing).into_iter().map(|line| format!("\n{line}")));
+        }
+        text
+    };
+    out.print(text, [status.json()])
 }
 
 pub(super) fn members(node: &NodeClient, out: Printer) -> Result<(), Failure> {
@@ -55,11 +66,16 @@ pub(super) fn groups(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     }
     let text = || {
         if listing.directory.is_none() {
-            return format_table(&listing);
+            return [format_table(&listing)]
+                .into_iter()
+                .chain(builds::describe_rollout(&listing))
+                .collect::<Vec<_>>()
+                .join("\n");
         }
         let mut lines = vec![shard_table::format_table(&listing)];
         lines.extend(node.group().is_none().then(|| shards::format_shares(&listing)));
         lines.extend(shard_table::describe_problems(&listing));
+        lines.extend(builds::describe_rollout(&listing));
         lines.join("\n")
     };
     out.print(text, listing.groups.iter().map(Received::json))
@@ -88,7 +104,10 @@ fn format_table(listing: &Groups) -> String {
 
 /// Returns a client for a member of this group. A shard may be on other hosts than `node`.
 fn member_of(node: &NodeClient, group: &Group) -> Result<NodeClient, Failure> {
-    let hosts = Vec::from_iter(group.raft.voters.iter().map(|host| host.get()));
+    let mut hosts = Vec::from_iter(group.raft.voters.iter().map(|host| host.get()));
+    if group.raft.leader_id.is_some() && group.shard.is_some() {
+        hosts.retain(|host| group.raft.standbys.iter().all(|standby| standby.get() != *host));
+    }
     let member = if group.shard.is_some() { node.one_of(&hosts)? } else { node.clone() };
     Ok(member.for_group(Some(group.raft.group.get())))
 }
@@ -159,7 +178,11 @@ pub(super) fn check(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         };
         checked += 1;
         // A standby has no state that could differ, because it loads a new one when it takes charge.
-        let standbys = if has_several { Vec::new() } else { builds::standbys_in(node, &result) };
+        let standbys = match row.shard {
+            Some(_) => Vec::from_iter(row.raft.standbys.iter().map(|host| host.get())),
+            None if has_several => builds::standbys_in(&node.clone().for_group(Some(group.get())), &result),
+            None => builds::standbys_in(node, &result),
+        };
         let left_out = result.not_compared.keys().filter(|id| !standbys.contains(&id.get()));
         problems.extend(left_out.map(|id| format!("{prefix}node {id} was not compared")));
         let target = node.address_command(CommandLine::default()).optional("--group", has_several.then_some(group));

@@ -38,7 +38,7 @@ pub(crate) use advice::whole_value;
 pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
 pub(crate) use migration::{MigrationCheck, MigrationFailure};
 pub(crate) use plan::{Group, Member, Plan};
-pub(crate) use quiet::{LastCommand, QUIET_TIME, QuietRule};
+pub(crate) use quiet::{LastCommand, QUIET_TIME, QuietBudget, QuietRule};
 pub(crate) use report::{Duty, LeaderReport, Report, StandbyReport, Trial};
 pub(crate) use standby::{
     KEYS_FOLLOW_THE_SOURCE, LoadOutcome, StandbyProgress, TrialRules, needed_snapshot, why_not_ready,

@@ -21,6 +21,8 @@ thread_local! {
     static HAS_BUFFERED: Cell<bool> = const { Cell::new(false) };
     /// Whether a skipped field had another value than zero or `false`.
     static HAS_SKIPPED_VALUE: Cell<bool> = const { Cell::new(false) };
+    /// Whether [`is_read_completely`] is running.
+    static IS_CHECKING: Cell<bool> = const { Cell::new(false) };
     /// Whether `SURVEY` has a value. Each command asks for that, and this one needs no destructor.
     static IS_SURVEYING: Cell<bool> = const { Cell::new(false) };
     static SURVEY: RefCell<Option<Survey>> = const { RefCell::new(None) };
@@ -151,7 +153,17 @@ pub(crate) fn is_read_completely(stored: &[u8], decode: &dyn Fn(Inspect<'_>) -> 
         }
     };
     HAS_SKIPPED_VALUE.set(false);
-    Unread::during(|| decode(&compare)).0 && !HAS_SKIPPED_VALUE.get()
+    let was_checking = IS_CHECKING.replace(true);
+    let is_decoded = Unread::during(|| decode(&compare)).0;
+    IS_CHECKING.set(was_checking);
+    is_decoded && !HAS_SKIPPED_VALUE.get()
+}
+
+/// Lets [`is_read_completely`] examine a value that the decoded one carries as binary data.
+pub(crate) fn inspect_part(stored: &[u8], decoded: &dyn Writable) {
+    if IS_CHECKING.get() && HAS_BUFFERED.get() {
+        note_lost_fields(stored, decoded);
+    }
 }
 
 /// Returns a hash of an encoded value that does not depend on the order of its maps.

@@ -1,7 +1,7 @@
 //! The node's side of the client queue.
 
 use std::mem;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use crate::callers::observation;
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
+use crate::internal::while_leader_checks;
 use crate::state_machine::views::SharedLease;
 
 /// Maximum number of writes in one batch. It keeps the node responsive, and limits the size of an append to the
@@ -33,6 +34,8 @@ pub(crate) struct ClientQueue {
     staged: Mutex<ClientBatch>,
     /// Whether the requests of other nodes and of remote clients must have no field that this build skips.
     refuses_unread_fields: AtomicBool,
+    /// The hash of this member's executable, once it refuses such fields.
+    executable: AtomicU64,
 }
 
 /// What [`ClientQueue::collect`] has found.
@@ -87,11 +90,17 @@ impl WriteBatch {
 
 impl ClientQueue {
     pub(crate) fn new(queue: Arc<dyn TypeErasedQueue>) -> Self {
-        Self { queue, staged: Mutex::default(), refuses_unread_fields: AtomicBool::new(false) }
+        Self {
+            queue,
+            staged: Mutex::default(),
+            refuses_unread_fields: AtomicBool::new(false),
+            executable: AtomicU64::new(0),
+        }
     }
 
     /// While one build is in charge, a request may come from a later one. An order must then not succeed without its new coupon.
-    pub(crate) fn refuse_unread_fields(&self, refuses: bool) {
+    pub(crate) fn refuse_unread_fields(&self, refuses: bool, executable: u64) {
+        self.executable.store(executable, Ordering::Relaxed);
         self.refuses_unread_fields.store(refuses, Ordering::Relaxed);
     }
 
@@ -291,7 +300,9 @@ impl ClientQueue {
             }
         };
         let reads_all = self.refuses_unread_fields.load(Ordering::Relaxed);
-        for (is_command, request) in self.queue.validate_commands(&requests, reads_all).into_iter().zip(requests) {
+        let executable = reads_all.then(|| self.executable.load(Ordering::Relaxed));
+        let are_commands = while_leader_checks(executable, || self.queue.validate_commands(&requests, reads_all));
+        for (is_command, request) in are_commands.into_iter().zip(requests) {
             if is_command {
                 commands.push(request);
                 continue;

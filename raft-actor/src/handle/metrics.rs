@@ -30,6 +30,12 @@ impl Metrics {
         let Some(first) = groups.first() else { return metrics };
         let mut by_problem: Vec<_> = groups.iter().map(|group| (group.problem(), group)).collect();
         by_problem.sort_by_key(|(problem, _)| (problem.is_none(), *problem));
+        // Among the healthy groups, the alerts need those of a rollout.
+        let is_settled = |group: &RaftAdmin| {
+            let status = group.status();
+            status.builds.as_ref().is_none_or(|builds| builds.waits_for.is_none() && builds.unprotected.is_none())
+        };
+        by_problem.sort_by_cached_key(|(problem, group)| problem.is_none() && is_settled(group));
         // The last status of a group that has stopped may say that it leads.
         let running =
             by_problem.iter().filter(|(problem, _)| *problem != Some(GroupProblem::Stopped)).map(|(_, group)| group);

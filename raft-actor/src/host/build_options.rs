@@ -32,6 +32,9 @@ pub(crate) struct BuildOptions {
     /// Whether only the library's code applies the commands. Its [revisions](crate::revision) keep different builds in agreement.
     runs_only_library: bool,
     is_on_disk: bool,
+    /// Whether this is a directory whose shards ask for one build at a time. They get their revision only from it.
+    pub(super) is_wanted_by_followers: bool,
+    is_one_of_several: bool,
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
@@ -142,6 +145,11 @@ impl BuildOptions {
         Ok(())
     }
 
+    pub(super) fn build_id(&self, executable: u64, schema: u32) -> BuildId {
+        let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
+        BuildId { executable, architecture, release: self.release_name.as_deref().map(str::to_owned), schema }
+    }
+
     /// Returns the options of one of several groups, on a `host` with these options.
     pub(super) fn on_host(&self, host: &Self) -> Self {
         let is_snapshot_interval_chosen = self.is_snapshot_interval_chosen.or(host.is_snapshot_interval_chosen);
@@ -179,7 +187,7 @@ impl BuildOptions {
         } else if self.is_on_disk {
             "to be in memory, and this one is on disk. Remove the schema, and change the database with commands"
         } else if self.runs_only_library {
-            "a host with one group"
+            "one build at a time, which this kind of state does not have"
         } else {
             return Ok(());
         };
@@ -196,13 +204,16 @@ impl MemberConfig {
         executable: Option<u64>,
     ) -> Result<(), StartError> {
         self.builds.is_on_disk = !traits.is_in_memory;
-        let is_unsupported = lifetime == GroupLifetime::OfItsOwn;
-        self.builds.runs_only_library = traits.runs_only_library || self.is_directory() || is_unsupported;
+        self.builds.is_one_of_several = lifetime == GroupLifetime::OfItsOwn;
+        self.builds.is_wanted_by_followers = self.is_directory() && self.builds.is_wanted();
+        self.builds.runs_only_library = traits.runs_only_library || self.is_directory();
         if self.is_directory() {
             self.builds.is_asked_for = false;
+            self.builds.only_hands_over = false;
         }
         self.builds.check_executable(executable)?;
-        if !self.builds.is_wanted() {
+        // The library saves a shard.
+        if !self.builds.is_wanted() || self.follows_versions {
             return Ok(());
         }
         let (cause, way) = if traits.forgets_records {
@@ -249,11 +260,9 @@ fn has_chosen_snapshot_interval(config: &MemberConfig) -> bool {
 
 pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossRules, found: FoundBuild) -> BuildSetup {
     let options = &config.builds;
-    let architecture = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
-    let release = options.release_name.as_deref().map(str::to_owned);
     let stops_before_failure = options.only_hands_over && found.standby.is_none();
     BuildSetup {
-        own: BuildId { executable, architecture, release, schema: found.schema },
+        own: options.build_id(executable, found.schema),
         is_wanted: options.is_wanted(),
         holds_switch: options.holds_switch,
         limits_version: config.commands_version_max != u32::MAX,
@@ -270,6 +279,7 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         is_stop_timeout_default: options.stop_timeout.is_none(),
         takes_quiet_snapshots: options.is_wanted() && (options.is_on_disk || !has_chosen_snapshot_interval(config)),
         is_on_disk: options.is_on_disk,
+        is_one_of_several: options.is_one_of_several,
         charge: found.charge,
         standby: found.standby,
     }

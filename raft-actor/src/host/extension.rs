@@ -14,6 +14,7 @@ use crate::client::Workers;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
+use crate::internal::HostBuild;
 use crate::state_machine::{KeyLimits, Versions};
 use crate::transport::{ClientRequest, FlowControlCredit, Inbound, LargePackets, Outbound};
 
@@ -49,6 +50,7 @@ pub struct HostExtension {
     workers: Arc<Workers>,
     key_limits: KeyLimits,
     is_on_one_thread: bool,
+    build: Option<HostBuild>,
 }
 
 impl RaftHost {
@@ -64,6 +66,8 @@ impl RaftHost {
         let config = defaults.member.for_only_group();
         let seed = defaults.seed;
         let workers = Arc::new(Workers::new(config.stop_grace, config.pauses_jobs));
+        let executable = if config.builds.is_wanted() { self.shared.executable } else { None };
+        let build = executable.map(|executable| HostBuild(config.builds.build_id(executable, 0)));
         let settings = config.settings;
         let key_limits = config.key_limits;
         self.run_on_host(move |actor, _| {
@@ -83,6 +87,7 @@ impl RaftHost {
                 workers,
                 key_limits,
                 is_on_one_thread,
+                build,
             });
             *actor.inbound.extension.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&extension);
             extension
@@ -154,8 +159,9 @@ impl HostExtension {
     }
 
     /// Says that the host's first group is the extension's own, and that other groups [follow its versions](Self::following_versions). Keep
-    /// the returned value until the stored ones are open. The host offers a new version only when they have checked their replays.
-    pub fn with_directory(mut builder: HostBuilder) -> (HostBuilder, impl Send) {
+    /// the returned value until the stored ones are open. The host offers a new version only when they have checked their replays,
+    /// and no clone of that value is left.
+    pub fn with_directory(mut builder: HostBuilder) -> (HostBuilder, Arc<()>) {
         let opening = Arc::new(());
         builder.member.version_holders = Some(Arc::downgrade(&opening));
         (builder, opening)
@@ -201,6 +207,11 @@ impl HostExtension {
     /// Returns whether the host may start no thread, as in a simulation.
     pub fn is_on_one_thread(&self) -> bool {
         self.is_on_one_thread
+    }
+
+    /// Returns the build of this host, unless it allows mixed builds.
+    pub fn build(&self) -> Option<&HostBuild> {
+        self.build.as_ref()
     }
 
     /// Returns the workers of the extension, for which the host's shutdown waits.

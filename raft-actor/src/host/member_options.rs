@@ -263,6 +263,7 @@ impl MemberConfig {
             (is_supervised, revision::SUPERVISION),
             (has_key_lifetime, revision::KEY_SETTINGS),
             (self.builds.is_wanted(), charge.revision_of_next_switch()),
+            (self.builds.is_wanted_by_followers, revision::ONE_BUILD_BY_DEFAULT),
             (self.dates.are_needed, revision::DATE_AND_RANDOM),
         ];
         needs.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, revision)| revision).max().unwrap_or(0)

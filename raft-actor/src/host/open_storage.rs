@@ -259,14 +259,15 @@ impl StorageLocation {
         }
     }
 
-    /// Opens the record of how far the member of [`GROUP`] has ever applied its log; see [`ApplyLimit::open`].
+    /// Opens the record of how far the member of a group has ever applied its log; see [`ApplyLimit::open`].
     pub(super) fn apply_limit(
         &self,
+        group: GroupId,
         recovered: &RecoveredGroup,
         loaded: LogPosition,
     ) -> Result<Option<Box<ApplyLimit>>, LogError> {
         let Some(path) = &self.path else { return Ok(None) };
-        let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(path, GROUP));
+        let place = (Arc::clone(&self.disk), DataDirectory::snapshot_directory(path, group));
         ApplyLimit::open(place, self.directory, recovered, loaded)
     }
 

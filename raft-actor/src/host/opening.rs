@@ -196,12 +196,14 @@ impl LoadedGroup<'_> {
         Ok(check_preamble_fits(&mut opened.machine, config.queue_limits.effective_command_bytes_max())?)
     }
 
-    /// A recovery drops a fatal entry only on a host that has no other group than this one.
+    /// A recovery drops a fatal entry only on a host that has no other group than the first. A hand-over stops before that of any group.
     pub(super) async fn open_apply_limit(mut self) -> Result<Self, GroupError> {
         let home = self.opening.home().clone();
-        if self.opening.group == GROUP && !home.is_memory() {
+        let group = self.opening.group;
+        let may_hand_over = self.opening.config.builds.is_wanted() || self.progress.sessions.charge.release.is_some();
+        if (group == GROUP || may_hand_over) && !home.is_memory() {
             let applied = self.progress.covered.position;
-            let open = move |opened: &mut OpenedGroup| Ok(home.apply_limit(&opened.recovered, applied)?);
+            let open = move |opened: &mut OpenedGroup| Ok(home.apply_limit(group, &opened.recovered, applied)?);
             (self.opening, self.past.apply_limit) = self.opening.work(open).await?;
         }
         Ok(self)

@@ -4,6 +4,7 @@
 //! after a restart nothing but its snapshot. This applies the whole log to another state machine, and changes nothing on the disk.
 //!
 //! As at a start, a changed build must not change the past. So it continues from the state of the last stop, or has to reach the last recorded state.
+//! Where a build is in charge, this one [passes](Charge::may_pass) only the entries that its member would, as in a recovery.
 
 use std::io;
 use std::pin::pin;
@@ -13,18 +14,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
-use raft_actor_core::{Entries, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, SnapshotMeta};
+use raft_actor_core::{Entries, GroupId, Log, LogIndex, LogPosition, LogSnapshotRelation, Payload, SnapshotMeta};
 
 use super::any_machine::{AnyMachine, erase};
 use super::extension::HostExtension;
 use super::{GroupError, RaftHost, StartError};
+use crate::builds::{Charge, EntryKind};
 use crate::clock::Clock;
 use crate::encoding::{Comparison, StateHash};
 use crate::executable::Build;
 use crate::log_storage::LogReader;
+use crate::state_machine::entry::DecodedEntry;
 use crate::state_machine::guard::{AnyState, LossRules, StabilityTest, is_accepted};
 use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
-use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner};
+use crate::state_machine::{LoadedMachineProgress, MachineError, StateMachine, StateOwner, load_sessions};
 
 /// Maximum size of the entries that are read at a time.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
@@ -53,7 +56,7 @@ impl HostExtension {
     ///
     /// # Errors
     /// [`GroupError::Unknown`] if the host has no such member. [`GroupError::Start`] if the snapshot is needed and cannot be loaded, or
-    /// if this build gives other results than the one that has applied the log.
+    /// if this build gives other results than the one that has applied the log, or if another build is in charge of its commands.
     pub async fn salvage<S: StateMachine>(
         host: &RaftHost,
         group: GroupId,
@@ -77,7 +80,20 @@ fn salvage<'a>(
 ) -> BoxFuture<'a, Result<SalvagedState<AnyMachine>, GroupError>> {
     Box::pin(async move {
         let mut machine = new();
-        let (mut stored, recorded) = StoredMember::open(host, group, &mut machine).await?;
+        let (mut stored, mut recorded) = StoredMember::open(host, group, &mut machine).await?;
+        let executable = host.shared.executable.unwrap_or_default();
+        let options = &host.shared.defaults.member;
+        let searched = stored.clone();
+        let accepted = options.accepts_replay_of.clone();
+        let charge =
+            host.run_blocking(true, move || searched.follow_charge(executable, last, accepted.as_deref())).await??;
+        if charge.release.is_some() {
+            recorded = None;
+        }
+        if charge.excludes(executable) {
+            let rules = machine.describe().loss_rules(Some(executable), true, options.accepts_replay_of.clone());
+            stored.loss_rules = Some(rules);
+        }
         if let Some((snapshot, rules)) = stored.snapshot.clone().zip(stored.loss_rules.take()) {
             let empty = new();
             let checked = host.run_blocking(true, move || rules.check_snapshot(empty.state(), &snapshot)).await?;
@@ -115,6 +131,16 @@ fn salvage<'a>(
             .then(|| format!("the log goes on through entry {last}, but entry {} {reason}", end.index.next()));
         Ok(SalvagedState { machine, end, left_out, has_failed: failure.is_some() })
     })
+}
+
+/// `charge`: that of the snapshot.
+fn refuse_other_build(charge: &Charge, index: LogIndex) -> StartError {
+    let name = charge.name();
+    let source = io::Error::other(format!(
+        "another build is in charge at entry {index}. Start this host with that build, which raftctl groups names, and salvage again. If \
+         both builds refuse, start the later one with the option accept_replay set to {name}, which may change the results of commands"
+    ));
+    MachineError::Failed { action: "apply its log", source }.into()
 }
 
 /// Returns whether a state is proven to differ from the one that another build has recorded.
@@ -198,6 +224,41 @@ impl StoredMember {
         Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None, loss_rules }, recorded))
     }
 
+    /// Returns the charge of the snapshot. Fails if this executable may not pass an entry through `last`, unless that replay is `accepted`.
+    fn follow_charge(&self, executable: u64, last: LogIndex, accepted: Option<&str>) -> Result<Charge, StartError> {
+        let (first, mut next) = match &self.snapshot {
+            Some(file) => (load_sessions(&mut file.body())?.charge, file.meta().position.index.next()),
+            None => (Charge::default(), LogIndex::ZERO.next()),
+        };
+        let mut charge = first.clone();
+        let last = last.min(self.log.last().index);
+        while next <= last {
+            // The replay ends at the same damaged entry.
+            let entries = self.read(next, last);
+            let Some(end) = entries.last_position() else { break };
+            next = end.index.next();
+            for entry in entries.iter() {
+                let Payload::Command(framed) = &entry.payload else { continue };
+                let decoded = DecodedEntry::decode(framed);
+                let kind = decoded.kind_for_builds();
+                let may_pass = charge.may_pass(executable, kind);
+                if let EntryKind::Switch(switch) = kind {
+                    charge = switch.charge_at(entry.position.index);
+                }
+                if !may_pass && !is_accepted(accepted, &first.name()) {
+                    return Err(refuse_other_build(&first, entry.position.index));
+                }
+            }
+        }
+        Ok(first)
+    }
+
+    /// Returns the next entries through `last`. There are none if the first one cannot be read.
+    fn read(&self, next: LogIndex, last: LogIndex) -> Entries {
+        let read = |bytes_max| self.reader.read(self.owner.group, next, last, bytes_max);
+        read(BATCH_BYTES_MAX).or_else(|_| read(0)).unwrap_or_default()
+    }
+
     /// A thread whose state machine does not return is left behind, like that of the member itself.
     async fn replay_on_thread(
         self: &Arc<Self>,
@@ -251,8 +312,7 @@ impl StoredMember {
             }
             if next <= last && batch.last_position().is_none_or(|end| end.index < next) {
                 applying.store(0, Ordering::Relaxed);
-                let read = |bytes_max| self.reader.read(group, next, last, bytes_max);
-                batch = read(BATCH_BYTES_MAX).or_else(|_| read(0)).unwrap_or_default();
+                batch = self.read(next, last);
             }
             let entry = batch.range(next, next);
             applying.store(next.get(), Ordering::Relaxed);

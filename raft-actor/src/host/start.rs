@@ -90,7 +90,6 @@ impl HostBuilder {
     /// the returned handle is dropped, which stops the host.
     async fn launch(mut self, only_group: Option<GroupId>, lifetime: GroupLifetime) -> Result<RaftHost, StartError> {
         self.validate()?;
-        self.member.builds.check(lifetime == GroupLifetime::WithHost, "this host has entities or several groups")?;
         if self.placement.is_current_thread() {
             let opened = open(&mut self, only_group)?;
             return assemble(self, opened, only_group, lifetime, None);

@@ -1,14 +1,18 @@
 //! What only our own packages use: the entities, SQLite, the transport, the server, `raftctl` and the simulator. Each of them
 //! depends on exactly this version, so all of it may change in any release.
 
+mod host_build;
 mod options;
 mod values;
 
+pub(crate) use host_build::while_leader_checks;
+pub use host_build::{HostBuild, OnlyForBuild};
 pub use options::{
     accept_any_replay, found_alone_unless_founded, mark_snapshot_every_as_default, name_replay_option, watch_file,
 };
 pub use values::{
-    check_written, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most, nest, nested,
+    check_written, decode_part, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most,
+    nest, nested, skips_no_value,
 };
 
 pub use crate::busy_poll::gathering::gather_requests;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoding::skipped::Unread;
+use crate::encoding::skipped::{self, Unread};
 use crate::encoding::{self, CommandError};
 use crate::remote::{BadCommand, Malformed, encode_command};
 use crate::state_machine::old_state::{OldState, name_fields};
@@ -67,6 +67,23 @@ pub fn decode_without_loss<T>(
     Err(format!(
         "it would drop the stored values of {names}. Keep the stored name of a field that was moved or renamed"
     ))
+}
+
+/// Decodes a value that a command carries as binary data. A check whether that command is read completely then covers this value too.
+///
+/// # Errors
+/// If this build cannot decode the value.
+pub fn decode_part<T: Serialize + DeserializeOwned + Send>(stored: &[u8]) -> Result<T, String> {
+    let decoded = crate::state_machine::decode_command(stored);
+    if let Ok(decoded) = &decoded {
+        skipped::inspect_part(stored, decoded);
+    }
+    decoded
+}
+
+/// Returns whether `read` succeeds, and skips no field on the way, unless that is empty, zero or `false`.
+pub fn skips_no_value(read: &dyn Fn() -> bool) -> bool {
+    skipped::is_read_completely(&[], &|_| read())
 }
 
 /// Returns whether a value can be encoded in at most this many bytes. It stops at that size, so a large value costs little.

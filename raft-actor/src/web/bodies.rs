@@ -235,6 +235,15 @@ pub struct GroupRow {
     pub last_applied: Option<LogIndex>,
     /// The code of the worst problem.
     pub problem: Option<String>,
+    /// The build that runs the commands, if one is in charge.
+    #[serde(default)]
+    pub build_in_charge: Option<String>,
+    /// The members that are standbys. A host of entities knows all of them, and any other host only its own.
+    #[serde(default)]
+    pub standbys: Vec<NodeId>,
+    /// What the switch to the next build waits for.
+    #[serde(default)]
+    pub switch_waits: Option<String>,
 }
 
 /// Tells a field that is null from one that is absent.

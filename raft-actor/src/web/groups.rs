@@ -21,7 +21,11 @@ pub(super) async fn groups(target: Target) -> HttpResponse {
 /// Returns the entry of a group in `GET /raft/groups`.
 pub fn describe_group(node: &RaftAdmin) -> serde_json::Value {
     let status = node.status();
+    let builds = status.builds.as_deref();
     json!(GroupRow {
+        build_in_charge: builds.and_then(|builds| builds.in_charge.clone()),
+        standbys: Vec::from_iter(status.is_standby().then_some(status.node_id)),
+        switch_waits: builds.and_then(|builds| builds.waits_for.clone().or(builds.not_ready.clone())),
         group: node.group(),
         leader_id: status.leader_id,
         voters: status.voters.clone(),

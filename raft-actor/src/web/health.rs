@@ -60,8 +60,12 @@ pub(super) async fn ready(http: HttpRequest, target: Target) -> actix_web::Resul
         Some(GroupProblem::NotMember) => false,
         _ if node.is_stopping() => true,
         Some(problem) if problem <= GroupProblem::DiskFull => true,
-        Some(_) | None => Some(node.status())
-            .is_some_and(|status| status.last_applied < status.last_log_index || status.lacks_own_vote()),
+        Some(_) | None => {
+            let status = node.status();
+            // A standby never applies its whole log, and says itself whether a rollout may go on.
+            let is_behind = status.last_applied < status.last_log_index && !status.is_standby();
+            is_behind || status.lacks_own_vote() || standby_fault(node).is_some()
+        }
     };
     let asked: Vec<_> = [first].into_iter().chain(others.iter().filter(is_in_doubt)).collect();
     for (node, response) in asked.iter().zip(join_all(asked.iter().map(|node| group_ready(node, timeout))).await) {

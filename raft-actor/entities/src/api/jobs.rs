@@ -160,7 +160,11 @@ fn run_workers(
                     let entity = EntityId::of(&job.entity_type, &job.key);
                     let results = Arc::clone(&results);
                     let known = lock(&results).batches.get(&id).cloned();
-                    let known = known.ok_or_else(|| worker(id, attempt, retry, job));
+                    // A switch may have come between the claim and its answer, and the job may then be one of the next build.
+                    let known = known.ok_or_else(|| match router.leading.is_standby(shard) {
+                        true => Box::pin(std::future::ready(Err(Retry))),
+                        false => worker(id, attempt, retry, job),
+                    });
                     async move {
                         let retry = |error| report_unstored(name, id, &error);
                         let batch = match known {
@@ -212,7 +216,8 @@ async fn write_result(
             Ok(Err(refusal)) => refusal.into(),
             Err(error) => error,
         };
-        if !error.is_temporary() {
+        // The next build cannot read this result, so one of its workers has to run the job.
+        if !error.is_temporary() || matches!(error, EntityError::UnknownToLeader {}) {
             return Err(error);
         }
         failures = failures.saturating_add(1);

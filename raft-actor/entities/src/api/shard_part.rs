@@ -92,7 +92,7 @@ impl<S: StateMachine> RaftClient<S> for ShardPart<S> {
                     reader.observe_within(shard, ShardQuery::Part(part, name.into(), query.clone()), seen).await,
                 ) {
                     // A host without jobs has just taken over.
-                    (Part::Jobs, Err(EntityError::BadRequest {})) => {
+                    (Part::Jobs, Err(EntityError::BadRequest {} | EntityError::UnknownToLeader {})) => {
                         reader.router()?.leading.wait_until(shard, true).await;
                         reader.clone().into_sleep(reader.router()?.election_timeout()).await
                     }

@@ -22,8 +22,12 @@ struct Move {
 }
 
 impl Planner<'_> {
-    /// Plans the most useful moves. If the best one has to wait, so do the others, because they might have to be undone.
+    /// Plans the most useful moves. If the best one has to wait, so do the others, because they might have to be undone. All wait
+    /// for the end of a rollout.
     pub(super) fn balance_shards(&mut self) {
+        if self.room.is_rolling_out {
+            return;
+        }
         let mut groups = BTreeMap::<Hosts, Vec<usize>>::new();
         for (shard, placement) in self.shards.iter().enumerate() {
             if placement.target.is_none()

@@ -7,12 +7,14 @@ use raft_actor::NodeId;
 /// A host keeps a margin of the shard's size, up to this many bytes, because it takes no commands long before its disk is full.
 const MARGIN_BYTES_MAX: u64 = 64 << 20;
 
-/// What the hosts have reported of their disks. By default, all have room.
+/// What the hosts have reported of their disks and their builds. By default, all have room.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Room {
     /// Zero for a disk that is nearly full. A host that is missing has not said it.
     pub(crate) free_bytes: BTreeMap<NodeId, u64>,
     pub(crate) shard_bytes: Vec<u64>,
+    /// Whether any member is a standby. A move could then change which build has the majority of a shard, and delays the trials.
+    pub(crate) is_rolling_out: bool,
 }
 
 impl Room {

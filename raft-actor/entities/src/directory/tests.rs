@@ -352,7 +352,11 @@ fn shard_goes_only_to_a_host_with_room() {
     let mut cluster = Cluster::of(1, &[None; 5]);
     cluster.settle();
     cluster.set_health(3, Health::Dead);
-    cluster.room = room::Room { free_bytes: [(4.into(), 0), (5.into(), 120)].into(), shard_bytes: vec![40] };
+    cluster.room = room::Room {
+        free_bytes: [(4.into(), 0), (5.into(), 120)].into(),
+        shard_bytes: vec![40],
+        is_rolling_out: false,
+    };
     assert_eq!(cluster.settle(), 0);
     cluster.room.free_bytes.insert(5.into(), 121);
     cluster.settle();

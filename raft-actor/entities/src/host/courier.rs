@@ -16,7 +16,6 @@ use std::time::Duration;
 use futures_util::future::{Fuse, FusedFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use raft_actor::Role;
 use raft_actor::consensus::Time;
 
 use super::any_shard::ShardMember;
@@ -24,6 +23,7 @@ use super::pacing::Pacing;
 use super::shipment::Shipment;
 use crate::protocol::batch::MESSAGES_MAX;
 use crate::protocol::{Receipt, Reply, ShardAnswer, ShardCommand, ShardQuery};
+use crate::routing::leading::leads_in_charge;
 
 /// How long receipts are collected for one entry in the sender's log.
 const ACKNOWLEDGE_AFTER: Duration = Duration::from_millis(50);
@@ -63,7 +63,7 @@ pub(super) async fn run(member: &ShardMember) {
         let leads = async {
             let mut leadership = None;
             let mut warns_at = OLD_JOB;
-            while raft.status().role == Role::Leader {
+            while leads_in_charge(&raft.status()) {
                 leadership.get_or_insert_with(|| router.leading.begin(member.shard));
                 router.sleep(router.election_timeout()).await;
                 match raft.oldest_job_age() {
@@ -133,7 +133,7 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
             return;
         };
         let now = router.now();
-        if let Reply(Ok(ShardAnswer::Pending { cut, batches })) = answer {
+        if let Reply(Ok(ShardAnswer::Pending { cut, batches, build })) = answer {
             for batch in batches.into_iter().filter(|batch| batch.to < shards) {
                 if !only_full && batch.messages.len() < MESSAGES_MAX {
                     pacing.record_partial_batch(now, batch.messages.len() + deliveries.len());
@@ -144,8 +144,9 @@ async fn deliver_all(member: &ShardMember, shards: u32) {
                     hurries_until = now.after(HURRIES_FOR);
                 }
                 let waits = now >= hurries_until && router.departures.is_busy(now);
+                let build = build.clone();
                 let shipment =
-                    Shipment { router, from: member.shard, cut, batch, piece_bytes: router.options.piece_bytes };
+                    Shipment { router, from: member.shard, build, cut, batch, piece_bytes: router.options.piece_bytes };
                 deliveries.push(async move {
                     if waits {
                         router.within(CALL_WAIT_MAX, router.departures.next_to(shipment.batch.to)).await;

@@ -6,10 +6,10 @@
 //! A member that cannot take part is reported as lost, like one on a lost disk. The shard removes it, and only then is it destroyed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use actix::prelude::{Actor, Context, Handler};
-use futures_util::future::{LocalBoxFuture, join, join_all};
+use futures_util::future::{LocalBoxFuture, join_all, join3};
 use futures_util::{StreamExt, stream};
 use raft_actor::consensus::Time;
 use raft_actor::internal::{HostExtension, founded_by_majority};
@@ -23,6 +23,8 @@ use super::{courier, mover};
 use crate::directory::{Directory, DirectoryCommand, HostRecord, Placement, Report, shard_of_group};
 use crate::protocol::Share;
 use crate::routing::Router;
+use crate::routing::leading::is_standby;
+use crate::shard::member::Signals;
 
 /// Maximum number of shards that load their snapshots at the same time.
 const OPENING_MAX: usize = 4;
@@ -38,6 +40,8 @@ pub(super) struct LocalMembers {
     started_at: BTreeMap<GroupId, Time>,
     /// The members that cannot start, because their files are damaged.
     damaged: BTreeSet<GroupId>,
+    /// While this has an owner, the host offers no new version of commands.
+    version_holders: Weak<()>,
 }
 
 struct ElectionListener(Arc<Notify>);
@@ -78,9 +82,9 @@ fn is_damage(error: &GroupError) -> bool {
 }
 
 impl LocalMembers {
-    pub(super) fn new(host: RaftHost, router: Arc<Router>, start_shard: StartShard) -> Self {
+    pub(super) fn new(host: RaftHost, router: Arc<Router>, start_shard: StartShard, version_holders: Weak<()>) -> Self {
         let (running, started_at, damaged) = Default::default();
-        Self { host, router, start_shard, running, started_at, damaged }
+        Self { host, router, start_shard, running, started_at, damaged, version_holders }
     }
 
     /// Returns the groups of shards on this host's disk.
@@ -133,7 +137,7 @@ impl LocalMembers {
         group: GroupId,
         new: Option<GroupOptions>,
     ) -> Result<(RaftAdmin, OwnedTask), GroupError> {
-        let signals = Arc::default();
+        let signals = Arc::new(Signals::on_host_with(self.router.host.build().cloned()));
         let may_start_threads = !self.router.host.is_on_one_thread();
         let start = MemberStart {
             is_new: new.is_some(),
@@ -152,7 +156,9 @@ impl LocalMembers {
             elected: Arc::default(),
             signals,
         };
+        let version_hold = if is_standby(&raft.status()) { self.version_holders.upgrade() } else { None };
         let tasks = OwnedTask::spawn(async move {
+            let _listed = member.router.leading.add_member(shard, member.raft.clone());
             let listener = ElectionListener(Arc::clone(&member.elected)).start();
             member.raft.subscribe::<BecameLeader>(listener.clone());
             // Each future is polled only when it was woken itself, because the courier is woken often.
@@ -160,7 +166,7 @@ impl LocalMembers {
             tokio::select! {
                 biased;
                 _ = member.raft.stopped() => {}
-                _ = join(courier::run(&member), moving.next()) => {}
+                _ = join3(courier::run(&member), moving.next(), hold_until_in_charge(&member.raft, version_hold)) => {}
             }
         });
         Ok((raft, tasks))
@@ -318,6 +324,14 @@ impl LocalMembers {
             && status.is_none_or(|status| {
                 status.leader_id.is_none() || status.was_removed || !status.voters.contains(&status.node_id)
             })
+    }
+}
+
+/// A shard may fail its trial, and then needs the earlier build, which could not start once the directory's version has risen.
+async fn hold_until_in_charge(member: &RaftAdmin, version_hold: Option<Arc<()>>) {
+    if version_hold.is_some() {
+        // An error means that the member has stopped.
+        let _ = member.watch().wait_for(|status| !is_standby(status)).await;
     }
 }
 

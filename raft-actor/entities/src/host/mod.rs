@@ -22,7 +22,7 @@ mod requests;
 pub(crate) mod restore;
 mod shipment;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures_util::future::{BoxFuture, LocalBoxFuture, join};
 use raft_actor::internal::HostExtension;
@@ -84,11 +84,12 @@ pub(crate) fn start(
         let is_declared = !options.is_simulated && declared.iter().any(|declared| declared.is_supervised);
         let builder = if options.is_supervised || is_declared { builder.supervised() } else { builder };
         let builder = if parts.needs_dates { HostExtension::with_dates_for_followers(builder) } else { builder };
-        let (builder, _opening) = HostExtension::with_directory(builder);
+        let (builder, opening) = HostExtension::with_directory(builder);
         let (host, directory) =
             builder.start_host_with(DirectoryMachine { directory: Directory::default(), version }).await?;
+        let options = EntityOptions { version, ..options };
         let started =
-            start_tasks(host.clone(), DirectoryView::new(directory), EntityOptions { version, ..options }, parts).await;
+            start_tasks(host.clone(), DirectoryView::new(directory), options, parts, Arc::downgrade(&opening)).await;
         if started.is_err() {
             host.shutdown().await;
         }
@@ -101,6 +102,7 @@ async fn start_tasks(
     directory: DirectoryView,
     options: EntityOptions,
     parts: TypedParts,
+    version_holders: Weak<()>,
 ) -> Result<(RaftHost, Arc<Router>), StartError> {
     let links = Arc::default();
     let (requests, received) = mpsc::channel(requests::RECEIVED_MAX);
@@ -114,7 +116,7 @@ async fn start_tasks(
         let [sends, dispatches, follows, saves, serves, probes, watches] = [(); 7].map(|()| Arc::clone(&router));
         let exporter = ReplicaExporter::new(host.clone(), parts.salvage_shard);
         let watched = host.clone();
-        let mut members = LocalMembers::new(host.clone(), router, parts.start_shard);
+        let mut members = LocalMembers::new(host.clone(), router, parts.start_shard, version_holders);
         let mut dispatcher = OwnedTask::spawn(async move { (parts.dispatch)(&dispatches).await });
         let _others = [
             OwnedTask::spawn(async move { exchange.run(sends.node, &sends.host, to_send).await }),

@@ -163,12 +163,19 @@ async fn found(member: &ShardMember, timeout: Duration) -> Result<(), Box<dyn Er
     Ok(())
 }
 
+/// Outside of a rollout, another executable is that of the same build for another architecture.
+fn may_be_standby(status: &Status, member: NodeId) -> bool {
+    let Some(builds) = &status.builds else { return false };
+    builds.in_charge.is_some() && builds.waits_for.is_some() && builds.members.get(&member) != Some(&builds.own)
+}
+
 fn can_take_over(status: &Status, member: NodeId, election_timeout: Duration) -> bool {
     let Some(peer) = status.peers.get(&member) else { return false };
     let answers = status.rests || peer.last_contact.is_some_and(|silence| silence < election_timeout / 2);
     answers
         && peer.state == PeerState::Replicate
         && !peer.damaged
+        && !may_be_standby(status, member)
         && status.precedence(member).is_willing
         && status.slow.iter().all(|slow| slow.node_id != member)
 }

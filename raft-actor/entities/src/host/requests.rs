@@ -93,6 +93,10 @@ fn reply(message: &ClientRequest, first: u32, outcome: Outcome) {
             message.notify(ClientNotice::DiskFull);
             ForwardError::Overloaded
         }
+        AttemptError::UnknownToBuild => {
+            message.notify(ClientNotice::UnknownToBuild);
+            ForwardError::BadRequest
+        }
         AttemptError::CannotApply => {
             message.notify(ClientNotice::CannotApply);
             ForwardError::NotLeader { leader: None }

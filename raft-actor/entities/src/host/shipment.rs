@@ -4,10 +4,16 @@
 //! full queue. That queue may wait in turn. If this chain leads back to the first queue, none of them could ever drain, so the handlers
 //! get a higher allowance. Beyond that, only the longest queue of the cycle goes on, and only with handlers that replace one message by
 //! one, or whose messages have not multiplied often. Anything else waits for the operator.
+//!
+//! **While the builds of two shards differ, a message that the receiver cannot read whole waits, and so do all behind it.** The receiver's
+//! leader refuses a batch with such a message before it appends that. The message then goes in pieces, and the courier writes no verdict
+//! on it. The verdict on any other message is marked for the build that has given it, so a switch in between makes the leader refuse it.
+//! Once both shards have one build, waiting cannot help any more, and the usual rule applies.
 
 use std::time::Duration;
 
 use raft_actor::consensus::Time;
+use raft_actor::internal::{HostBuild, OnlyForBuild};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::protocol::batch::{BYTES_MAX, Piece, join};
@@ -28,6 +34,10 @@ enum Delay {
     Shard(#[from] EntityError),
     #[error("the receiver uses an older version of commands; upgrade all hosts")]
     OldVersion,
+    #[error(
+        "the two shards have different builds, and that of the receiver cannot read the next message whole. Finish the rollout"
+    )]
+    OtherBuild,
     #[error("their handlers send to another shard, for which too many messages wait")]
     Blocked,
     #[error(
@@ -50,6 +60,8 @@ type FailedBreak = Option<(Vec<(u64, u64)>, Time)>;
 pub(super) struct Shipment<'a> {
     pub(super) router: &'a Router,
     pub(super) from: u32,
+    /// The build in charge of the sender, unless that mixes builds.
+    pub(super) build: Option<HostBuild>,
     pub(super) cut: u64,
     pub(super) batch: PendingMessages,
     pub(super) piece_bytes: usize,
@@ -154,7 +166,7 @@ impl Shipment<'_> {
         if inbox.receipt.received == self.batch.first && inbox.is_readable.is_none() {
             if !self.is_large() {
                 match self.send_batch(allowance).await {
-                    Err(EntityError::BadRequest {}) => {}
+                    Err(EntityError::BadRequest {} | EntityError::UnknownToLeader {}) => {}
                     outcome => return Ok(outcome?),
                 }
             }
@@ -165,14 +177,18 @@ impl Shipment<'_> {
             }
             inbox = self.inbox().await?;
         }
+        let has_other_build = matches!((&self.build, &inbox.build), (Some(own), Some(its)) if !own.counts_as(its));
         let verdict = match inbox.is_readable {
             _ if inbox.receipt.received > self.batch.first => return Ok(Some(inbox.receipt)),
             None if inbox.receipt.received == self.batch.first => return Err(Delay::Incomplete),
+            Some(is_readable) if has_other_build && (!is_readable || inbox.skips_value) => {
+                return Err(Delay::OtherBuild);
+            }
             // A receiver that has lost messages learns of that from any delivery.
             Some(true) | None => DeliveryContent::Readable,
             Some(false) => DeliveryContent::Unreadable,
         };
-        Ok(self.write(verdict, allowance).await?)
+        Ok(self.write_verdict(verdict, allowance, inbox.build.as_ref().map(HostBuild::mark)).await?)
     }
 
     async fn send_by_old_rules(&self, allowance: Allowance) -> Result<Option<Receipt>, EntityError> {
@@ -191,10 +207,15 @@ impl Shipment<'_> {
         self.write(DeliveryContent::Batch(join(self.batch.messages.iter())), allowance).await
     }
 
-    async fn write(
+    async fn write(&self, content: DeliveryContent, allowance: Allowance) -> Result<Option<Receipt>, EntityError> {
+        self.write_verdict(content, allowance, None).await
+    }
+
+    async fn write_verdict(
         &self,
         content: DeliveryContent,
         (breaks_deadlock, passes_to): Allowance,
+        judged_by: Option<OnlyForBuild>,
     ) -> Result<Option<Receipt>, EntityError> {
         let delivery = Delivery {
             from: self.from,
@@ -204,6 +225,7 @@ impl Shipment<'_> {
             breaks_deadlock,
             passes_to,
             forks: self.batch.forks.clone(),
+            judged_by,
         };
         let response = self.router.write(self.batch.to, ShardCommand::Deliver(delivery), self.patience()).await??;
         let ShardResponse::Receipt(receipt) = response else { return Err(UNEXPECTED) };

@@ -122,7 +122,15 @@ pub enum EntityError {
     #[error("a backup is being restored. Wait for that, or run the restore if it has failed or not begun")]
     #[non_exhaustive]
     Restoring {},
-    /// The request cannot be encoded, or the build of the shard's leader does not know it. Correct the request.
+    /// The build in charge of the shard does not know the handler, or a field of the request. Nothing was applied. During a rollout,
+    /// retry after the shard's switch.
+    #[error(
+        "the build in charge of the shard does not know this request, or one of its fields, so nothing was applied. During a rollout, \
+         retry when raftctl groups shows the new build"
+    )]
+    #[non_exhaustive]
+    UnknownToLeader {},
+    /// The request cannot be encoded, or the shard mixes builds, and that of its leader does not know the request. Correct the request.
     #[error(
         "the request cannot be encoded or decoded; check its serde attributes, and that all hosts run a build that knows it"
     )]
@@ -206,6 +214,7 @@ impl EntityError {
             Self::DiskFull { .. } => (503, ErrorCode::DiskFull),
             Self::Restoring {} => (503, ErrorCode::Restoring),
             Self::HostStopped { .. } => (503, ErrorCode::NodeStopped),
+            Self::UnknownToLeader {} => (503, ErrorCode::UnknownToLeader),
             Self::Remote(_) => (503, ErrorCode::RemoteError),
             Self::BadRequest {} | Self::UnwrittenField { .. } | Self::BadCursor {} | Self::BadKey {} => {
                 (400, ErrorCode::BadRequest)
@@ -239,6 +248,7 @@ impl EntityError {
             | Self::Overloaded {}
             | Self::DiskFull { .. }
             | Self::Restoring {}
+            | Self::UnknownToLeader {}
             | Self::BadRequest {}
             | Self::UnwrittenField { .. }
             | Self::TooLarge { .. }
@@ -284,11 +294,8 @@ impl From<Refusal> for EntityError {
             Refusal::BadResult => Self::BadResponse { maybe_applied: true },
             Refusal::QueryFailed => Self::QueryFailed {},
             Refusal::Panicked => Self::Panicked {},
-            Refusal::Malformed
-            | Refusal::NotEmpty
-            | Refusal::Superseded
-            | Refusal::OtherBuild
-            | Refusal::TooManyHolds => Self::BadRequest {},
+            Refusal::OtherBuild => Self::UnknownToLeader {},
+            Refusal::Malformed | Refusal::NotEmpty | Refusal::Superseded | Refusal::TooManyHolds => Self::BadRequest {},
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::envelope::ForwardKind;
+use raft_actor::internal::HostBuild;
 use raft_actor::transport::DirectoryId;
 use raft_actor::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,9 @@ pub(crate) struct HostReport {
     pub(crate) is_current: bool,
     pub(crate) leads_directory: Option<Term>,
     pub(crate) share: Share,
+    /// `None` if it allows mixed builds.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) build: Option<HostBuild>,
     pub(crate) members: BTreeMap<GroupId, MemberReport>,
     /// For how long the host has seen each shard move, and each host drain.
     pub(crate) moves: BTreeMap<u32, Duration>,
@@ -77,6 +81,18 @@ pub(crate) struct MemberReport {
     pub(crate) oldest_message: Option<(Duration, u32)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) leader: Option<LeaderReport>,
+    /// `None` unless the member is a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) standby: Option<StandbyReport>,
+}
+
+/// A member whose build is not in charge of its shard. It votes and stores the log, and runs no command.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StandbyReport {
+    pub(crate) in_charge: Option<String>,
+    /// Why a rollout must not go on after its host.
+    pub(crate) not_ready: Option<String>,
 }
 
 /// Why a member serves nothing, although it votes and stores the log.
@@ -110,6 +126,15 @@ impl MemberReport {
     pub(crate) fn works(&self) -> bool {
         self.failure.is_none() && !self.cannot_apply
     }
+
+    /// Returns whether the member could lead and take calls.
+    pub(crate) fn serves(&self) -> bool {
+        self.works() && self.standby.is_none()
+    }
+
+    pub(crate) fn holds_up_rollout(&self) -> bool {
+        self.standby.as_ref().is_some_and(|standby| standby.not_ready.is_some())
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -127,6 +152,10 @@ pub(crate) struct LeaderReport {
     pub(crate) summary: Option<ShardSummary>,
     pub(crate) size_bytes: Option<u64>,
     pub(crate) calls_per_second: Option<u64>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) in_charge: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) switch_waits: Option<String>,
 }
 
 /// Each may arrive twice, or late.

@@ -75,6 +75,7 @@ mod tests {
                 breaks_deadlock: false,
                 passes_to: None,
                 forks,
+                judged_by: None,
             }),
             ShardCommand::Upkeep(Box::new(Upkeep { timers: batch(), ..Upkeep::default() })),
         ] {

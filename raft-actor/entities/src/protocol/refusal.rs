@@ -25,7 +25,7 @@ pub enum Refusal {
     NotEmpty,
     /// A later backup or restore has begun.
     Superseded,
-    /// This build cannot read a page of the backup.
+    /// This build cannot read a page of the backup, or all of a query from another build.
     OtherBuild,
     /// The same request may succeed in a moment.
     NotYet,

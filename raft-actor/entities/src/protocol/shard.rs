@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::LogIndex;
-use raft_actor::internal::KeyLimits;
+use raft_actor::internal::{HostBuild, KeyLimits, OnlyForBuild};
 use serde::{Deserialize, Serialize};
 
 use super::batch::Piece;
@@ -141,6 +141,9 @@ pub(crate) struct Delivery {
     /// For each message, the number of handlers on its way that have sent several. A missing number is 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) forks: Bytes,
+    /// The leader whose build has said whether the message is readable. No other build may append that verdict.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) judged_by: Option<OnlyForBuild>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -162,6 +165,12 @@ pub(crate) struct InboxStatus {
     pub(crate) is_readable: Option<bool>,
     /// Whether the next message has to be set aside, and too many are.
     pub(crate) needs_shelf: bool,
+    /// Whether the leader would decode that message without one of its values.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) skips_value: bool,
+    /// The leader's build, unless the shard mixes builds.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) build: Option<HostBuild>,
 }
 
 /// The life of an entity to which a follower's position belongs.
@@ -301,6 +310,9 @@ pub(crate) enum ShardAnswer {
     Pending {
         cut: u64,
         batches: Vec<PendingMessages>,
+        /// The build of the member that has answered, unless the shard mixes builds.
+        #[serde(default, skip_serializing_if = "is_default")]
+        build: Option<HostBuild>,
     },
     BlockedBy(Option<u32>),
     Queue {

@@ -14,6 +14,8 @@ pub(crate) enum AttemptError {
     DiskFull,
     /// Its member cannot apply the log, and knows no leader.
     CannotApply,
+    /// A build is in charge of its member, and cannot read all of the request.
+    UnknownToBuild,
 }
 
 pub(crate) type Outcome = Result<Bytes, AttemptError>;

@@ -419,7 +419,9 @@ impl<R: DeserializeOwned + Send> Dispatcher<'_, R> {
             Ok(_) => calls
                 .iter_mut()
                 .for_each(|call| call.fail(self.router, EntityError::BadResponse { maybe_applied: true })),
-            Err(EntityError::BadRequest {} | EntityError::DiskFull { .. }) if count > 1 => {
+            Err(EntityError::BadRequest {} | EntityError::UnknownToLeader {} | EntityError::DiskFull { .. })
+                if count > 1 =>
+            {
                 of_shard.waiting.put_back(calls, true)
             }
             Err(error) => calls.iter_mut().for_each(|call| call.fail(self.router, error.clone())),

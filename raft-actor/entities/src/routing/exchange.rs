@@ -178,8 +178,9 @@ impl ExtensionListener for Exchange {
             }
         }
         let mut sent = self.sent();
-        if let Some(notice @ (ClientNotice::DiskFull(id) | ClientNotice::CannotApply(id))) =
-            ClientNotice::from_reply(&reply)
+        if let Some(
+            notice @ (ClientNotice::DiskFull(id) | ClientNotice::CannotApply(id) | ClientNotice::UnknownToBuild(id)),
+        ) = ClientNotice::from_reply(&reply)
         {
             sent.entry((from, id)).and_modify(|message| message.notice = Some(notice));
         }
@@ -188,6 +189,7 @@ impl ExtensionListener for Exchange {
             let explain = |error| match (error, &message.notice) {
                 (ForwardError::Overloaded, Some(ClientNotice::DiskFull(_))) => AttemptError::DiskFull,
                 (ForwardError::NotLeader { .. }, Some(ClientNotice::CannotApply(_))) => AttemptError::CannotApply,
+                (ForwardError::BadRequest, Some(ClientNotice::UnknownToBuild(_))) => AttemptError::UnknownToBuild,
                 (other, _) => AttemptError::Member(other),
             };
             // The sender may have given up.

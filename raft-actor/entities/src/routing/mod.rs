@@ -11,7 +11,7 @@ pub(crate) mod calls;
 mod departures;
 pub(crate) mod exchange;
 pub(crate) mod host_requests;
-mod leading;
+pub(crate) mod leading;
 pub(crate) mod links;
 pub(crate) mod mirror_progress;
 pub(crate) mod observations;
@@ -95,6 +95,7 @@ impl Request {
         match error {
             AttemptError::DiskFull => EntityError::DiskFull { shard: self.shard },
             AttemptError::Member(ForwardError::BadRequest) => EntityError::BadRequest {},
+            AttemptError::UnknownToBuild => EntityError::UnknownToLeader {},
             AttemptError::Member(_) | AttemptError::CannotApply => {
                 EntityError::BadResponse { maybe_applied: self.attempts.maybe_applied() }
             }
@@ -291,6 +292,7 @@ impl Router {
             }
             let next = match error {
                 AttemptError::Member(error) => request.attempts.on_error(error),
+                AttemptError::UnknownToBuild => request.attempts.on_error(ForwardError::BadRequest),
                 AttemptError::DiskFull => request.attempts.on_lasting_refusal(),
                 AttemptError::CannotApply => {
                     self.halted_at.lock().unwrap_or_else(PoisonError::into_inner).insert(shard, self.now());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use raft_actor::extension::Declaration;
+use raft_actor::extension::{Backlog, Declaration};
 use raft_actor::internal::{CollectionsWithin, remote};
 use raft_actor::{LogIndex, QueryContext, StateMachine};
 
@@ -35,6 +35,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn deadline(&self, ctx: &QueryContext) -> Option<Duration>;
     /// Each handler needs all these times, so they share one dynamic call.
     fn times(&self, ctx: &QueryContext) -> EntityTimes;
+    /// Reports its outboxes.
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog);
     /// Returns the deadline of the alarm at this time, and its command as a message to this key.
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)>;
     /// Returns how often that command is due.

@@ -2,11 +2,13 @@
 //!
 //! **Bytes from another shard never stop this one.** The leader refuses a batch that it cannot decode. A message that is large or was
 //! refused arrives in pieces, each with the hash of the whole, because another courier may have another encoding. The courier then asks
-//! the leader whether it can read the message, and writes the verdict into the log: apply it, or set it aside.
+//! the leader whether it can read the message, and writes the verdict into the log: apply it, or set it aside. While the builds of the
+//! two shards differ, such a message waits instead.
 
 use std::io;
 
 use raft_actor::ApplyContext;
+use raft_actor::internal::{HostBuild, skips_no_value};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::member::ShardCore;
@@ -151,16 +153,17 @@ impl ShardCore {
         Ok(())
     }
 
-    pub(super) fn inbox_status(&self, from: u32) -> InboxStatus {
+    pub(super) fn inbox_status(&self, from: u32, build: Option<HostBuild>) -> InboxStatus {
         let inbox = self.state.contents.inboxes.get(&from).cloned().unwrap_or_default();
         let needs_shelf = inbox.needs_shelf == Some(self.state.contents.set_aside.bytes);
+        let next = if needs_shelf { None } else { inbox.assembled };
+        let is_readable = |message: &[u8]| (self.types.check_message)(message).is_ok();
         InboxStatus {
             receipt: Receipt { received: inbox.received, cut: self.state.cut },
-            is_readable: match inbox.assembled {
-                Some(whole) if !needs_shelf => Some((self.types.check_message)(&whole).is_ok()),
-                _ => None,
-            },
+            is_readable: next.as_deref().map(is_readable),
             needs_shelf,
+            skips_value: build.is_some() && next.is_some_and(|next| !skips_no_value(&|| is_readable(&next))),
+            build,
         }
     }
 }

@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_actor::QueryContext;
 use raft_actor::extension::Backlog;
-use raft_actor::internal::KeyLimits;
+use raft_actor::internal::{HostBuild, KeyLimits};
 use raft_actor::state_machine::ChangedTopics;
+use raft_actor::{QueryContext, revision};
 use tokio::sync::Notify;
 
-use super::any_table::Tables;
+use super::any_table::{Place, Tables};
 use super::cut::Exporter;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
@@ -30,6 +30,8 @@ pub(crate) struct Signals {
     pub(crate) is_watched: AtomicBool,
     /// The shard [waits for a decision](Stage::is_undecided) of a restore.
     pub(crate) is_undecided: AtomicBool,
+    /// What the host tells the member: its build, unless it allows mixed builds. Only answers depend on it.
+    build: Option<HostBuild>,
     panicked: Mutex<Option<PanickedHandler>>,
 }
 
@@ -37,6 +39,10 @@ pub(crate) struct Signals {
 type PanickedHandler = (&'static str, Key, Cause);
 
 impl Signals {
+    pub(crate) fn on_host_with(build: Option<HostBuild>) -> Self {
+        Self { build, ..Self::default() }
+    }
+
     pub(super) fn panicked(&self) -> MutexGuard<'_, Option<PanickedHandler>> {
         self.panicked.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -112,10 +118,28 @@ impl ShardCore {
         if self.state.stage.is_restoring() {
             return;
         }
+        if backlog.wants_attempts_of_entities() {
+            self.report_attempts(ctx, backlog);
+        }
         let oldest = [outside.jobs.oldest_due_at(), self.oldest_messages.all().next().map(Slot::deadline)];
         for due_at in oldest.into_iter().flatten() {
             backlog.add_job(timeline.time(ctx.time()).saturating_sub(due_at));
         }
+    }
+
+    /// Lets a trial find the outboxes whose attempted jobs this build would repeat under other keys.
+    fn report_attempts(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        for Place { table, position } in self.oldest_messages.all().map(Slot::place) {
+            let table = &self.state.contents.tables[table];
+            let mut reported = Backlog::default();
+            table.get(position).report_backlog(ctx, &mut reported);
+            backlog.add_attempts_of_entity(table.name(), &reported);
+        }
+    }
+
+    /// Returns the build of this member, unless the shard mixes builds. A standby answers no query, so that build is in charge.
+    pub(super) fn sole_build(&self, revision: u32) -> Option<&HostBuild> {
+        if revision >= revision::ONE_BUILD_BY_DEFAULT { self.signals.build.as_ref() } else { None }
     }
 
     pub(super) fn check_serving(&self) -> Result<(), Refusal> {

@@ -1,9 +1,10 @@
 //! Answers the queries of callers, couriers and operators.
 
+use std::cell::Cell;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use raft_actor::internal::contain_panic;
+use raft_actor::internal::{contain_panic, skips_no_value};
 use raft_actor::{LogIndex, QueryContext};
 
 use super::any_table::{Place, answer, place_of, table_number};
@@ -42,7 +43,32 @@ impl ShardCore {
         Some(if waits_for_life { bucket_topic(name, id) } else { id.0 })
     }
 
+    /// A query to entities may come from a later build, and must not get the answer that it would have without a new field.
     pub(super) fn query(&self, ctx: &QueryContext, query: ShardQuery) -> Result<ShardAnswer, Refusal> {
+        let is_of_user =
+            matches!(query, ShardQuery::Entity { .. } | ShardQuery::Scan { .. } | ShardQuery::ScanStates { .. });
+        match self.answer(ctx, query) {
+            Err(Refusal::Malformed) if is_of_user && self.sole_build(ctx.revision()).is_some() => {
+                Err(Refusal::OtherBuild)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Lets an entity answer. Unless the shard mixes builds, its type has to read all of the query.
+    fn ask_whole(&self, progress: Progress, ask: &dyn Fn() -> Result<Bytes, Refusal>) -> Result<Bytes, Refusal> {
+        if self.sole_build(progress.revision).is_none() {
+            return ask();
+        }
+        let answer = Cell::new(Err(Refusal::Malformed));
+        let is_whole = skips_no_value(&|| {
+            answer.set(ask());
+            true
+        });
+        if is_whole { answer.into_inner() } else { Err(Refusal::Malformed) }
+    }
+
+    fn answer(&self, ctx: &QueryContext, query: ShardQuery) -> Result<ShardAnswer, Refusal> {
         let state = &self.state;
         let progress = Progress::of_query(ctx);
         let Contents { tables, queues, inboxes, set_aside, draining, outside, timeline, .. } = &state.contents;
@@ -104,7 +130,8 @@ impl ShardCore {
                 cut: Some(state.cut),
             }),
             ShardQuery::Pending { skipped, only_full } => {
-                ShardAnswer::Pending { cut: state.cut, batches: queues.pending(&skipped, only_full) }
+                let build = self.sole_build(ctx.revision()).cloned();
+                ShardAnswer::Pending { cut: state.cut, batches: queues.pending(&skipped, only_full), build }
             }
             ShardQuery::BlockedBy { from } => {
                 ShardAnswer::BlockedBy(match inboxes.get(&from).and_then(|inbox| inbox.blocked_by) {
@@ -115,7 +142,9 @@ impl ShardCore {
             ShardQuery::Queue { to } => {
                 ShardAnswer::Queue { bytes: queues.size(to).expected, sent: queues.sent_to(to) }
             }
-            ShardQuery::Inbox { from } => ShardAnswer::Inbox(self.inbox_status(from)),
+            ShardQuery::Inbox { from } => {
+                ShardAnswer::Inbox(self.inbox_status(from, self.sole_build(ctx.revision()).cloned()))
+            }
             ShardQuery::Messages => ShardAnswer::Messages(state.report(self.failing.timers())),
             ShardQuery::Jobs(shard) => ShardAnswer::Jobs(outside.jobs.report(shard, timeline.time(ctx.time()))),
             ShardQuery::JobsAt(shard, time) => {
@@ -183,7 +212,7 @@ impl ShardCore {
                 }
                 Scanned::State => table.share(position).encode(Key::default()).map_err(|_| Refusal::QueryFailed),
             };
-            let answer = contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed));
+            let answer = self.ask_whole(progress, &|| contain_panic(ask).unwrap_or(Err(Refusal::QueryFailed)));
             let answer = answer.inspect_err(|refusal| {
                 crate::log::error!(
                     entity_type = name,
@@ -223,8 +252,9 @@ impl ShardCore {
             (_, Some(found)) => table.get(found).answer(query, ctx),
             (_, None) => table.new_entity().answer(query, ctx),
         };
-        let answer =
-            contain_panic(|| ANSWERING.sync_scope(key.into(), || ask(&ctx))).unwrap_or(Err(Refusal::QueryFailed))?;
+        let ask =
+            || contain_panic(|| ANSWERING.sync_scope(key.into(), || ask(&ctx))).unwrap_or(Err(Refusal::QueryFailed));
+        let answer = self.ask_whole(progress, &ask)?;
         let timeline = self.restored_timeline();
         Ok(match life {
             Some((life, _)) => ShardAnswer::Feed(answer, timeline, life),

@@ -36,6 +36,10 @@ impl<E: Entity> AnyEntity for E {
         }
     }
 
+    fn report_backlog(&self, ctx: &QueryContext, backlog: &mut Backlog) {
+        (const { E::HOOKS.report_backlog })(self, ctx, backlog);
+    }
+
     fn alarm_message(&self, key: &str, ctx: &QueryContext, time: Duration) -> Option<(Duration, Bytes)> {
         let (deadline, command) = (const { E::HOOKS.alarm_at })(self, ctx, time)?;
         Some((deadline, encode_message::<E>(key, command).ok()?))

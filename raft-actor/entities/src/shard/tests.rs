@@ -174,6 +174,7 @@ impl Member {
             breaks_deadlock: false,
             passes_to: None,
             forks: Bytes::new(),
+            judged_by: None,
         }));
     }
 

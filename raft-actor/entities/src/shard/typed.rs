@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::Hooks;
-use raft_actor::internal::{KeyLimits, SalvagedState, remote};
+use raft_actor::internal::{KeyLimits, SalvagedState, decode_part, remote};
 use raft_actor::state_machine::{ChangedTopics, decode_command};
 use raft_actor::{ApplyContext, Digest, QueryContext, Snapshot, StateMachine};
 use serde::de::Error;
@@ -102,7 +102,7 @@ impl<T: EntityTypes> Messages for TypedMessages<T> {
     }
 
     fn push(&mut self, encoded: &[u8]) -> Result<(), String> {
-        let (key, command) = decode_command(encoded)?;
+        let (key, command) = decode_part(encoded)?;
         self.messages.push((T::table_name(&command), key, Some(command)));
         Ok(())
     }
@@ -138,7 +138,7 @@ impl<T: EntityTypes> Shard<T> {
     }
 
     pub(crate) fn check_message(message: &[u8]) -> Result<(), String> {
-        decode_command::<(Key, T::Command)>(message).map(drop)
+        TypedMessages::<T>::new().push(message)
     }
 
     pub(crate) fn erase(entities: T) -> Tables {

@@ -99,6 +99,9 @@ fn add_own_member(row: &mut Value, member: Option<&RaftAdmin>) {
     if row.get("available").is_none() {
         row["leader_id"] = own["leader_id"].take();
         row["problem"] = own["problem"].take();
+        for field in ["build_in_charge", "switch_waits"] {
+            row[field] = own[field].take();
+        }
     } else if row["problem"].is_null()
         && ["log_damaged", "disk_full", "slow", "no_snapshots"].iter().any(|name| own["problem"] == *name)
     {

@@ -18,13 +18,16 @@ fn command(index: u64, seconds: u64) -> LastCommand {
 /// Returns the seconds of three hours in which a member takes a snapshot, if a command comes every `pause_s`.
 fn snapshot_times(pause_s: u64, bytes: u64) -> Vec<u64> {
     let mut rule = QuietRule::default();
+    let mut budget = QuietBudget::default();
     let mut last = LastCommand::default();
     let mut times = Vec::new();
     for now in 0..3 * HOUR_S {
         if now.is_multiple_of(pause_s) {
             last = command(now + 1, now);
         }
-        if rule.due_at(last, LogIndex::ZERO) <= second(now) && rule.on_measured(second(now), last, bytes, last) {
+        if rule.due_at(last, LogIndex::ZERO) <= second(now)
+            && rule.on_measured(second(now), last, bytes, last, &mut budget)
+        {
             times.push(now);
         }
     }
@@ -65,7 +68,13 @@ fn trickle_of_commands_keeps_the_budget_in_each_hour() {
 #[test]
 fn large_state_is_measured_again_only_after_a_rest_and_a_command() {
     let mut rule = QuietRule::default();
-    assert!(!rule.on_measured(second(5), command(1, 0), STATE_BYTES_MAX + 1, command(1, 0)));
+    assert!(!rule.on_measured(
+        second(5),
+        command(1, 0),
+        STATE_BYTES_MAX + 1,
+        command(1, 0),
+        &mut QuietBudget::default()
+    ));
     assert_eq!(rule.due_at(command(1, 0), at(0)), Time::NEVER);
     assert_eq!(rule.due_at(command(2, 10), at(0)), second(605));
 }
@@ -73,6 +82,21 @@ fn large_state_is_measured_again_only_after_a_rest_and_a_command() {
 #[test]
 fn command_during_the_measurement_postpones_the_snapshot() {
     let mut rule = QuietRule::default();
-    assert!(!rule.on_measured(second(6), command(1, 0), 100, command(2, 6)));
+    assert!(!rule.on_measured(second(6), command(1, 0), 100, command(2, 6), &mut QuietBudget::default()));
     assert_eq!(rule.due_at(command(2, 6), at(0)), second(11));
+}
+
+#[test]
+fn groups_of_a_host_share_one_budget_and_each_gets_its_snapshot() {
+    let mut budget = QuietBudget::default();
+    let mut rules = Vec::from_iter((0..200).map(|_| QuietRule::default()));
+    let last = command(1, 0);
+    let mut times = Vec::new();
+    for now in 0..4 * HOUR_S {
+        for rule in rules.iter_mut().filter(|rule| rule.due_at(last, LogIndex::ZERO) <= second(now)) {
+            times.extend(rule.on_measured(second(now), last, 1 << 20, last, &mut budget).then_some(now));
+        }
+    }
+    assert_eq!(times.len(), 200);
+    assert!(times.iter().filter(|time| **time <= HOUR_S).count() << 20 <= 100_000_000, "{times:?}");
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, Time};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::permit::MovePermit;
 use super::reports::LeaderNews;
 use super::unverified::{self, loaded_end};
 use super::{BuildSetup, Builds};
@@ -124,6 +125,7 @@ impl Fetching {
         group: &Group<'_>,
         leader: Option<LeaderNews<'_>>,
         apply: &ApplyProgress,
+        permit: &mut MovePermit,
     ) -> LogIndex {
         let own = snapshot_end(cx);
         self.answer_callers(cx, own);
@@ -150,7 +152,7 @@ impl Fetching {
             }
             let verdict = setup.trial.judge(progress, self.trial_time());
             self.watch_pause(cx, progress, &verdict, serving);
-            let for_trial = self.run_trial(cx, progress, &verdict, serving);
+            let for_trial = self.run_trial(cx, progress, &verdict, serving, permit);
             let for_callers = self.callers.iter().map(|(through, ..)| *through).max().unwrap_or_default();
             wants = for_switch.max(for_trial).max(for_callers);
             let useful_from = progress.first_useful_end(own);
@@ -227,6 +229,7 @@ impl Fetching {
         progress: &StandbyProgress,
         verdict: &Trial,
         serving: Option<LeaderNews<'_>>,
+        permit: &mut MovePermit,
     ) -> LogIndex {
         let own = loaded_end(cx);
         let is_due = match (verdict, self.measured) {
@@ -246,6 +249,7 @@ impl Fetching {
         if is_due
             && let Some(leader) = serving
             && (self.trial.is_some() || cx.raft.commit() >= leader.commit)
+            && (permit.ask(cx) || self.trial.is_some())
         {
             let (through, _) = *self.trial.get_or_insert((leader.commit.max(own.next()), cx.now));
             return through;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, Time};
 
 use super::BuildSetup;
+use super::permit::MovePermit;
 use super::reports::Reports;
 use crate::builds::{Duty, Group, LeaderReport, Plan, Report, StopRule, stop_rule};
 use crate::node::context::{Order, PartContext};
@@ -80,7 +81,7 @@ impl Leading {
         cx: &mut PartContext<'_>,
         setup: &BuildSetup,
         group: &Group<'_>,
-        reports: &Reports,
+        (reports, permit): (&Reports, &mut MovePermit),
         progress: GroupProgress,
         own: &mut Report,
     ) -> bool {
@@ -101,6 +102,7 @@ impl Leading {
             let has_heard_all = cx.now.since(self.elected_at) >= cx.raft.settings().election_timeout_min()
                 || group.members.iter().all(|member| member.report.is_some());
             let plan = group.plan(own, cx.raft.log().last().index, has_heard_all, progress.states_agree);
+            let plan = self.wait_for_permit(cx, plan, permit);
             asks_for_option = matches!(plan, Plan::AskForOption(_));
             let is_pause = matches!(plan, Plan::Pause(_));
             waits_for = self.follow(cx, setup, plan, progress.revision);
@@ -126,6 +128,15 @@ impl Leading {
         }
         own.leader = Some(report);
         holds_commands
+    }
+
+    /// Lets a pause begin only with the host's permit.
+    fn wait_for_permit(&self, cx: &PartContext<'_>, plan: Plan, permit: &mut MovePermit) -> Plan {
+        let would_pause = matches!(plan, Plan::Pause(_)) && cx.now >= self.pause_not_before;
+        if would_pause && !permit.ask(cx) {
+            return Plan::Wait("other groups of the leader's host switch first".to_owned());
+        }
+        plan
     }
 
     /// Returns what the switch waits for.

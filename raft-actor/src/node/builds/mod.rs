@@ -7,6 +7,7 @@
 //! | `agreement` | the check before the first switch |
 //! | `leading` | the pause and the switch, and which stopping members the leader still needs |
 //! | `fetching` | a standby's snapshots and its trial, and the snapshots that a member takes for standbys |
+//! | `permit` | the turns that the groups of a host take with their trials and pauses |
 //! | `stopping` | the snapshot of a stop |
 //! | `unverified` | the snapshots that the build in charge cannot read back |
 //!
@@ -40,6 +41,7 @@ mod adopting;
 mod agreement;
 mod fetching;
 mod leading;
+mod permit;
 mod reports;
 mod stopping;
 mod unverified;
@@ -48,6 +50,7 @@ use adopting::Adopting;
 use agreement::Agreement;
 use fetching::{Fetching, OwnSnapshot};
 use leading::{GroupProgress, Leading};
+use permit::MovePermit;
 use reports::{LeaderNews, Reports};
 use stopping::Stopping;
 
@@ -79,6 +82,8 @@ pub(crate) struct BuildSetup {
     /// A database only syncs instead.
     pub(crate) takes_quiet_snapshots: bool,
     pub(crate) is_on_disk: bool,
+    /// Whether the host has several groups, which share the time of its stop.
+    pub(crate) is_one_of_several: bool,
     pub(crate) charge: Charge,
     /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
     pub(crate) standby: Option<StandbyProgress>,
@@ -136,6 +141,7 @@ pub(crate) struct Builds {
     migration: MigrationCheck,
     own_snapshot: OwnSnapshot,
     stopping: Stopping,
+    permit: MovePermit,
     was_ready: bool,
     /// Whether the member waits for something that any step may bring.
     is_watching: bool,
@@ -190,6 +196,10 @@ impl Builds {
         }
         self.on_charge(cx, &report.charge);
         self.reports.add(cx.now, from, report, commit, wants_answer);
+    }
+
+    pub(super) fn executable(&self) -> u64 {
+        self.setup.own.executable
     }
 
     /// The peer may have restarted with another build.
@@ -278,6 +288,7 @@ impl Builds {
         if self.setup.is_stop_timeout_default {
             self.setup.stop_timeout = self.setup.stop_timeout.max(self.snapshot_time() * SAVES_PER_DEFAULT_STOP);
         }
+        self.reports.follow_quiescence(cx.now, cx.raft.is_quiescent() && !self.is_busy(cx));
         self.fetching.measure_trial(cx);
         let mut own = self.plain_report(cx);
         if let Some(progress) = cx.service().standby_progress() {
@@ -285,7 +296,7 @@ impl Builds {
             self.migration.review(&self.reports.group(cx, &plain, &self.setup.charge), cx.node(), progress, &mut own);
         }
         let is_unused = self.setup.charge.is_unset() && self.is_unused(log_time);
-        let Self { setup, reports, leading, fetching, own_snapshot, stopping, .. } = self;
+        let Self { setup, reports, leading, fetching, own_snapshot, stopping, permit, .. } = self;
         let seen = own.clone();
         let group = reports.group(cx, &seen, &setup.charge);
         let leader = reports.of_leader(cx);
@@ -295,11 +306,12 @@ impl Builds {
                 Some(digests) if !is_unused => self.agreement.run(cx, digests, &group, &own),
                 Some(_) | None => true,
             };
-            leading.run(cx, setup, &group, reports, GroupProgress { revision, states_agree }, &mut own)
+            leading.run(cx, setup, &group, (reports, permit), GroupProgress { revision, states_agree }, &mut own)
         } else {
             false
         };
-        let wants = fetching.run(cx, setup, &group, leader, apply);
+        let wants = fetching.run(cx, setup, &group, leader, apply, permit);
+        permit.release_unless_asked_for();
         if let Duty::Standby(standby) = &mut own.duty {
             standby.wants = wants;
         }
@@ -340,10 +352,9 @@ impl Builds {
             && (own.duty != Duty::Serves || own.is_stopping || waits_for.is_some() || condition.holds_commands);
         let is_asking = is_unsettled || (own.leader.is_some() && self.setup.is_active() && self.needs_reports());
         let is_asking = is_asking || adoption.is_pending || counts_serving_voters;
-        self.is_watching = cx.condition.stop.is_shutting_down()
-            || self.leading.is_busy()
-            || self.fetching.is_busy()
-            || self.own_snapshot.is_needed();
+        // A quiescent group has few turns, and one of them wakes it.
+        let is_dormant = cx.raft.is_quiescent() && !self.is_busy(cx);
+        self.is_watching = self.is_busy(cx) || (is_dormant && self.setup.is_active());
         if condition != cx.condition.builds {
             cx.order(Order::SetBuildCondition(Box::new(condition)));
         }
@@ -363,8 +374,18 @@ impl Builds {
         }
         self.show(cx, status, shown, remedy);
         let is_active = self.setup.is_active();
+        self.reports.follow_quiescence(cx.now, is_dormant);
         let ask_at = self.reports.send(cx, own, is_active, is_asking);
-        self.run_at = if is_active { ask_at.min(cx.now.after(REFRESH_EVERY)) } else { Time::NEVER };
+        let refresh_at = if is_dormant { Time::NEVER } else { cx.now.after(REFRESH_EVERY) };
+        self.run_at = if is_active { ask_at.min(refresh_at) } else { Time::NEVER };
+    }
+
+    /// Returns whether the member stops, or takes part in a move of the state.
+    fn is_busy(&self, cx: &PartContext<'_>) -> bool {
+        cx.condition.stop.is_shutting_down()
+            || self.leading.is_busy()
+            || self.fetching.is_busy()
+            || self.own_snapshot.is_needed()
     }
 
     /// Returns whether this member has seen no command, in this run or an earlier one.
@@ -490,6 +511,7 @@ impl Part for Builds {
             migration: MigrationCheck::default(),
             own_snapshot: OwnSnapshot::default(),
             stopping: Stopping::default(),
+            permit: MovePermit::new(Arc::clone(&setup.budget.moves), setup.start.builds.trial.pause_max),
             was_ready: false,
             is_watching: false,
             run_at: Time::NEVER,

@@ -1,4 +1,7 @@
 //! Keeps the latest report of each member, and sends this member's own.
+//!
+//! **A quiescent group exchanges few reports**, because a host may have thousands of groups, and a canary may run for days. Its reports do
+//! not expire meanwhile: the hosts wake the group when a member is lost, and a member sends each change of its report at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,6 +14,9 @@ use crate::node::context::PartContext;
 
 /// How often a member asks within the time for which a report counts.
 const QUESTIONS_PER_LIFETIME: u32 = 4;
+/// In a quiescent group, it waits for this share of the time in which nothing has changed, up to the maximum.
+const QUIESCENT_SHARE: u32 = 4;
+const QUIESCENT_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Reports {
     received: BTreeMap<NodeId, Received>,
@@ -19,6 +25,8 @@ pub(super) struct Reports {
     sent: Option<Report>,
     ask_at: Time,
     lifetime: Duration,
+    /// Since when the group is quiescent, and this member's report is the same.
+    quiescent_since: Option<Time>,
 }
 
 struct Received {
@@ -46,7 +54,34 @@ impl Received {
 impl Reports {
     pub(super) fn new(settings: &Settings) -> Self {
         let lifetime = settings.election_timeout_min();
-        Self { received: BTreeMap::new(), askers: BTreeSet::new(), sent: None, ask_at: Time::ZERO, lifetime }
+        let (received, askers) = Default::default();
+        Self { received, askers, sent: None, ask_at: Time::ZERO, lifetime, quiescent_since: None }
+    }
+
+    /// Keeps the reports that count while the group is quiescent. Afterwards, their senders get the usual time to repeat them.
+    pub(super) fn follow_quiescence(&mut self, now: Time, is_quiescent: bool) {
+        if is_quiescent == self.quiescent_since.is_some() {
+            return;
+        }
+        self.quiescent_since = is_quiescent.then_some(now);
+        if !is_quiescent {
+            self.ask_at = Time::ZERO;
+        }
+        let counts_until = self.expiry(now);
+        for received in self.received.values_mut().filter(|received| received.counts_at(now)) {
+            received.counts_until = counts_until;
+        }
+    }
+
+    fn expiry(&self, now: Time) -> Time {
+        if self.quiescent_since.is_some() { Time::NEVER } else { now.after(self.lifetime) }
+    }
+
+    /// Returns how long a member that asks waits before it asks again.
+    fn interval(&self, now: Time) -> Duration {
+        let usual = self.lifetime / QUESTIONS_PER_LIFETIME;
+        let Some(since) = self.quiescent_since else { return usual };
+        (now.since(since) / QUIESCENT_SHARE).min(QUIESCENT_INTERVAL_MAX).max(usual)
     }
 
     pub(super) fn add(&mut self, now: Time, from: NodeId, report: Report, commit: LogIndex, wants_answer: bool) {
@@ -54,7 +89,7 @@ impl Reports {
             self.received.values_mut().for_each(|received| received.follows_last_stop = false);
             self.ask_at = Time::ZERO;
         }
-        let counts_until = now.after(self.lifetime);
+        let counts_until = self.expiry(now);
         self.received.insert(from, Received { report, commit, counts_until, follows_last_stop: true });
         if wants_answer {
             self.askers.insert(from);
@@ -110,16 +145,21 @@ impl Reports {
     /// Answers the members that have asked. An active member also tells all others of a change, and one that `is_asking` repeats its
     /// report. Returns when to call this again.
     pub(super) fn send(&mut self, cx: &PartContext<'_>, own: Report, is_active: bool, is_asking: bool) -> Time {
+        let has_changed = self.sent.as_ref() != Some(&own);
+        if has_changed && self.quiescent_since.is_some() {
+            self.quiescent_since = Some(cx.now);
+            self.ask_at = self.ask_at.min(cx.now.after(self.interval(cx.now)));
+        }
         let is_due = is_asking && cx.now >= self.ask_at;
         let mut receivers = std::mem::take(&mut self.askers);
-        if is_due || (is_active && self.sent.as_ref() != Some(&own)) {
+        if is_due || (is_active && has_changed) {
             receivers.extend(cx.raft.log().configuration().members());
         }
         for member in receivers.into_iter().filter(|member| *member != cx.node()) {
             send_report(cx, member, &own, is_due);
         }
         if is_due {
-            self.ask_at = cx.now.after(self.lifetime / QUESTIONS_PER_LIFETIME);
+            self.ask_at = cx.now.after(self.interval(cx.now));
         }
         self.sent = Some(own);
         // A decision may rest on a report that is about to expire.

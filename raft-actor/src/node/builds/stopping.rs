@@ -62,6 +62,9 @@ impl Stopping {
             Phase::Applying if setup.is_on_disk && self.has_applied_all(cx, waited, apply) => self.phase = Phase::Done,
             Phase::Applying if self.has_applied_all(cx, waited, apply) && snapshot.has_ended(cx.now) => {
                 let has_new_state = cx.service().applies_entries() && cx.raft.applied() > snapshot_end(cx);
+                // The next build passes the entries after the last command, so the idle groups of a host leave the time to the others.
+                let has_stored_commands = apply.last_command().is_some_and(|last| last.index <= snapshot_end(cx));
+                let has_new_state = has_new_state && !(setup.is_one_of_several && has_stored_commands);
                 if has_new_state {
                     snapshot.begin(cx);
                 }

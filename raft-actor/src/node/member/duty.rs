@@ -26,6 +26,7 @@ impl Member {
                 self.resume_unless_installing(position, turn);
             }
             DutyNotice::MustReplay(through) => self.machine.actor.do_send(ReplayOtherBuild { through }),
+            DutyNotice::MayMoveState => self.parts.mark_builds(),
             DutyNotice::ReturnedReads => {
                 for waiting in self.pending.take_returned_reads() {
                     cx.order(Order::Dispatch(LeaderRequest::Read { waiting, by_lease: false }));
@@ -59,7 +60,7 @@ impl Member {
     }
 
     pub(super) fn set_build_condition(&mut self, builds: BuildCondition) {
-        self.links.handles.queue.refuse_unread_fields(builds.is_on);
+        self.links.handles.queue.refuse_unread_fields(builds.is_on, self.parts.builds().executable());
         let before = &self.condition.builds;
         let is_served_again = before.unserved.is_some() && builds.unserved.is_none();
         if is_served_again || (before.holds_commands && !builds.holds_commands) {

@@ -1,7 +1,9 @@
 //! Takes a snapshot when the group has become quiet, as [the rule](crate::builds::QuietRule) decides. A database only syncs then.
 //!
-//! No write wakes this part. It looks at the last command once in each [`QUIET_TIME`], which is early enough.
+//! No write wakes this part. It looks at the last command once in each [`QUIET_TIME`], which is early enough. In a quiescent
+//! group that needs no snapshot, it has no deadline, and waits for the turn that wakes the group.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Addr;
@@ -13,7 +15,7 @@ use crate::node::MemberSetup;
 use crate::node::apply::ApplyProgress;
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
-use crate::state_machine::{MeasureState, StateMachineActor, SyncDatabase, entry};
+use crate::state_machine::{HostBudget, MeasureState, StateMachineActor, SyncDatabase, entry};
 
 /// How often the part looks for the result of a measurement.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -23,6 +25,8 @@ pub(crate) struct QuietSnapshots {
     /// The last command of the state that is being measured, and where its size arrives.
     measuring: Option<(LastCommand, oneshot::Receiver<u64>)>,
     run_at: Time,
+    is_dormant: bool,
+    budget: Arc<HostBudget>,
     is_on_disk: bool,
     machine: Addr<StateMachineActor>,
 }
@@ -60,12 +64,19 @@ impl QuietSnapshots {
         if is_due && self.is_on_disk {
             self.machine.do_send(SyncDatabase);
             self.rule.on_synced(last);
-        } else if is_due {
+        } else if is_due && self.rule.finds_credit(cx.now, &self.budget.quiet()) {
             let (answer, answered) = oneshot::channel();
             self.machine.do_send(MeasureState(answer));
             self.measuring = Some((last, answered));
         }
-        self.run_at = cx.now.after(if self.measuring.is_some() { POLL_EVERY } else { QUIET_TIME });
+        let due_at = self.rule.due_at(last, snapshot);
+        // Whatever lets a member that is due take its snapshot also gives it a turn.
+        self.is_dormant = self.measuring.is_none() && cx.raft.is_quiescent();
+        self.run_at = match self.measuring {
+            Some(_) => cx.now.after(POLL_EVERY),
+            None if self.is_dormant => Time::NEVER,
+            None => cx.now.after(QUIET_TIME),
+        };
         if due_at > cx.now {
             self.run_at = self.run_at.min(due_at);
         }
@@ -75,7 +86,8 @@ impl QuietSnapshots {
         let Some((measured, mut answered)) = self.measuring.take() else { return };
         match answered.try_recv() {
             Ok(bytes) => {
-                if is_free(cx, apply, measured) && self.rule.on_measured(cx.now, measured, bytes, last) {
+                let is_free = is_free(cx, apply, measured);
+                if is_free && self.rule.on_measured(cx.now, measured, bytes, last, &mut self.budget.quiet()) {
                     cx.input(Input::Snapshot(SnapshotInput::Requested));
                 }
             }
@@ -92,6 +104,8 @@ impl Part for QuietSnapshots {
             rule: QuietRule::default(),
             measuring: None,
             run_at: Time::NEVER,
+            is_dormant: false,
+            budget: Arc::clone(&setup.budget),
             is_on_disk: setup.start.builds.is_on_disk,
             machine: setup.machine.actor.clone(),
         }
@@ -99,5 +113,9 @@ impl Part for QuietSnapshots {
 
     fn next_deadline(&self, _: &PartContext<'_>) -> Time {
         self.run_at
+    }
+
+    fn watches(&self, _: &PartContext<'_>) -> bool {
+        self.is_dormant
     }
 }

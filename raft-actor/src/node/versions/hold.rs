@@ -56,10 +56,10 @@ impl CommandVersions {
             hold.checks += 1;
             if hold.checks == 1 {
                 crate::log::info!(node = %cx.node(), group = %cx.group(),
-                    "this host offers version {} of the commands when all its groups have checked their replays", self.own.commands);
+                    "this host offers version {} of the commands when all its groups have checked their replays, and none is a standby", self.own.commands);
             } else if hold.checks.is_multiple_of(WARN_EVERY) {
                 crate::log::warn!(node = %cx.node(), group = %cx.group(),
-                    "this host holds the upgrade back, because one of its groups has not finished its replay. See raftctl groups");
+                    "this host holds the upgrade back, because one of its groups is a standby, or has not finished its replay. See raftctl groups");
             }
         }
     }

@@ -22,7 +22,7 @@ use crate::tasks::start_blocking;
 pub(crate) enum TakeSnapshot {
     /// The snapshot replaces the group's newest one. The node gets `SnapshotDone`.
     ForLog,
-    /// The same at the normal priority, and without a permit, because writes or a stop wait for it.
+    /// The same at the normal priority, and with a permit of their own, because writes or a stop wait for it.
     Urgent,
     /// The snapshot goes into this store in memory, for a backup that has no space on the disk. A state that is not in
     /// memory itself is refused, because it may be far too large.
@@ -40,14 +40,18 @@ pub(crate) struct RestoreSnapshot {
 }
 
 impl StateMachineActor {
-    fn save_within_budget(&mut self, ctx: &mut Context<Self>) {
-        if let Ok(permit) = Arc::clone(&self.budget.snapshots).try_acquire_owned() {
-            return self.save_for_log(Some(permit), Priority::Low, ctx);
+    fn save_within_budget(&mut self, priority: Priority, ctx: &mut Context<Self>) {
+        let permits = match priority {
+            Priority::Low => Arc::clone(&self.budget.snapshots),
+            Priority::Normal => Arc::clone(&self.budget.stops),
+        };
+        if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
+            return self.save_for_log(Some(permit), priority, ctx);
         }
-        let permit = Arc::clone(&self.budget.snapshots).acquire_owned().into_actor(self);
-        self.waiting_snapshot = Some(ctx.spawn(permit.map(|permit, actor, ctx| {
+        let permit = permits.acquire_owned().into_actor(self);
+        self.waiting_snapshot = Some(ctx.spawn(permit.map(move |permit, actor, ctx| {
             if actor.waiting_snapshot.take().is_some() && actor.is_node_running() {
-                actor.save_for_log(permit.ok(), Priority::Low, ctx);
+                actor.save_for_log(permit.ok(), priority, ctx);
             }
         })));
     }
@@ -82,11 +86,11 @@ impl Handler<TakeSnapshot> for StateMachineActor {
         match order {
             TakeSnapshot::ForLog => {
                 drop(place);
-                self.save_within_budget(ctx);
+                self.save_within_budget(Priority::Low, ctx);
             }
             TakeSnapshot::Urgent => {
                 drop(place);
-                self.save_for_log(None, Priority::Normal, ctx);
+                self.save_within_budget(Priority::Normal, ctx);
             }
             // The caller may have given up. Ignore the error.
             TakeSnapshot::Stream(guard, answer) => drop(answer.send(owned.stream_snapshot(guard))),

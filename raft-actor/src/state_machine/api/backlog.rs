@@ -1,5 +1,6 @@
 //! What waits in a state, for the operator: jobs, and idempotency keys.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -20,6 +21,8 @@ pub struct Backlog {
     pub(crate) key_fill_percent: u64,
     /// Whether outboxes leave out their reports, which would allocate.
     pub(crate) wants_only_age: bool,
+    /// The entity types and their outboxes in which a job waits that a worker has got. `None` unless a trial asks, because that takes long.
+    pub(crate) attempted_in_entities: Option<BTreeSet<(&'static str, &'static str)>>,
 }
 
 /// What an operator learns about an [`Outbox`](crate::collections::Outbox).
@@ -58,6 +61,20 @@ impl Backlog {
     /// Reports a job that has waited for this long, at the time of the last entry.
     pub fn add_job(&mut self, age: Duration) {
         self.oldest_job = self.oldest_job.max(Some(age));
+    }
+
+    /// Returns whether a shard has to [add](Self::add_attempts_of_entity) each of its entities that has jobs.
+    #[doc(hidden)]
+    pub fn wants_attempts_of_entities(&self) -> bool {
+        self.attempted_in_entities.is_some()
+    }
+
+    /// Adds what an entity of this type has reported.
+    #[doc(hidden)]
+    pub fn add_attempts_of_entity(&mut self, entity_type: &'static str, reported: &Self) {
+        if let Some(attempted) = &mut self.attempted_in_entities {
+            attempted.extend(reported.outboxes_with_attempts().into_iter().map(|(outbox, _)| (entity_type, outbox)));
+        }
     }
 
     /// Reports a table of idempotency keys.

@@ -107,6 +107,15 @@ impl AppliedVariants {
         is_variant && !self.probes.contains_key(&probe[..])
     }
 
+    /// Like [`lacks_steps_of`](Self::lacks_steps_of), in a shard. It lists each message as a pair of an empty key and the type's command.
+    pub(crate) fn lacks_steps_of_entity(&self, entity_type: &str, outbox: &str, decoder: &ProbeDecoder) -> bool {
+        const PAIR: u8 = 0x92;
+        let text = |name: &str| encode_to_vec(&name.trim_start_matches("r#")).expect("a text can be written to memory");
+        let probe = |name| [vec![PAIR], text(""), vec![MAP_OF_ONE], text(entity_type), text(name)].concat();
+        let is_variant = decoder.unknown(&probe("")).is_some() && decoder.unknown(&probe(outbox)).is_none();
+        is_variant && !self.probes.contains_key(&probe(outbox)[..])
+    }
+
     /// Returns the names of the applied variants that this build does not know.
     pub(crate) fn unknown_names(&self, decoder: &ProbeDecoder) -> Vec<Bytes> {
         let unknown = self.probes.keys().filter(|probe| decoder.unknown(probe).is_some());

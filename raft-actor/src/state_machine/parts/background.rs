@@ -7,13 +7,15 @@
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, scope};
 use std::time::Duration;
 
 use raft_actor_core::Time;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+
+use crate::builds::QuietBudget;
 
 /// The priority of the thread that writes a snapshot.
 #[derive(Debug, Clone, Copy)]
@@ -29,8 +31,11 @@ pub(crate) struct HostBudget {
     pub(crate) snapshots: Arc<Semaphore>,
     /// A digest cannot wait, because all members take it at the same entry. So it is the entry that needs a permit.
     pub(crate) checks: Arc<Semaphore>,
-    /// Limits the states of a stop that are frozen. Their fsyncs take longest, so several at a time are faster.
+    /// Limits the states of a stop or a switch that are frozen. Their fsyncs take longest, so several at a time are faster.
     pub(crate) stops: Arc<Semaphore>,
+    /// Lets one group at a time move its state, for the trial of a build or in the pause of a switch.
+    pub(crate) moves: Arc<Semaphore>,
+    quiet: Mutex<QuietBudget>,
     /// Limits the forks that other threads are freeing.
     pub(crate) disposals: Arc<Semaphore>,
     /// Limits the members that keep the file of their apply notes open, because a host may have more groups than file descriptors.
@@ -60,6 +65,11 @@ impl HostBudget {
     const WATCH_COST_MAX: Duration = Duration::from_secs(10);
     /// Maximum number of places whose first panic gets a backtrace.
     const PANIC_PLACES_MAX: usize = 1_024;
+
+    /// Returns what the host's groups have spent on the snapshots that they take when they are quiet.
+    pub(crate) fn quiet(&self) -> MutexGuard<'_, QuietBudget> {
+        self.quiet.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 
     /// Records a panic, and returns whether it is this host's first one at that place.
     pub(crate) fn is_first_panic_at(&self, place: &str) -> bool {
@@ -102,13 +112,15 @@ impl HostBudget {
 
 impl Default for HostBudget {
     fn default() -> Self {
-        let [snapshots, checks, stops, disposals, open_notes] =
-            [2, 1, 8, 1, 4].map(|permits| Arc::new(Semaphore::new(permits)));
+        let [snapshots, checks, stops, moves, disposals, open_notes] =
+            [2, 1, 8, 1, 1, 4].map(|permits| Arc::new(Semaphore::new(permits)));
         let [next_check_us, notes_spent_us, watch_spent_us] = Default::default();
         Self {
             snapshots,
             checks,
             stops,
+            moves,
+            quiet: Mutex::default(),
             disposals,
             open_notes,
             next_check_us,

@@ -90,6 +90,8 @@ pub(crate) enum DutyNotice {
     MustReplay(LogIndex),
     /// It has given reads back, because it is a standby.
     ReturnedReads,
+    /// The host lets this member move its state now.
+    MayMoveState,
 }
 
 /// Where the actor sends its reports. After the actor has ended, at most one last `StateMachineStopped` is sent.

@@ -23,7 +23,7 @@ fn check_not_down<'a>(shards: impl Iterator<Item = &'a ShardView>) -> Result<(),
 impl EntityAdmin {
     /// Checks that the directory and all shards keep their majorities if this host is stopped now. The answer reserves nothing, so stop
     /// one host at a time. A shard loses nothing by a member that has failed, so a handler that panics keeps no host from its upgrade.
-    /// A member that cannot apply the log counts for the majority, but one that can has to remain.
+    /// A standby, or a member that cannot apply the log, counts for the majority, but one that can lead has to remain.
     ///
     /// # Errors
     /// If stopping the host is not safe, or not known to be.
@@ -153,7 +153,7 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
         needed(format!("the others would be no majority in {}. {cause}", named("shard", at_risk)))
     } else if !without_successor.is_empty() {
         needed(format!(
-            "no other member could lead {}, because they cannot apply the log. Correct their hosts first",
+            "no other member could lead {}, because they cannot apply the log, or are standbys. Correct their hosts, or wait for the switch; raftctl groups says more",
             named("shard", without_successor)
         ))
     } else {
@@ -166,7 +166,7 @@ pub(crate) fn check_stop(findings: &Findings, view: &ClusterView, host: NodeId) 
 fn have_all_halted(findings: &Findings, shard: &ShardView) -> bool {
     let has_halted = |host: &NodeId| {
         let report = findings.report(*host).filter(|report| !report.is_stopping);
-        report.and_then(|report| report.members.get(&shard.group)).is_some_and(|member| !member.works())
+        report.and_then(|report| report.members.get(&shard.group)).is_some_and(|member| !member.serves())
     };
     shard.leader_id.is_none() && !shard.voters.is_empty() && shard.voters.iter().all(has_halted)
 }

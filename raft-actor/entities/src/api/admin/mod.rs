@@ -12,11 +12,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all, try_join_all};
-use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost, Role, WriteError};
+use raft_actor::{DesiredMembership, GroupId, MembershipError, NodeId, RaftAdmin, RaftHost, WriteError};
 
 use crate::directory::{Directory, DirectoryCommand, Placement, shard_of_group};
 use crate::protocol::{AdminError, EntityError, Hosts, ShardSummary};
 use crate::routing::Router;
+use crate::routing::leading::leads_in_charge;
 
 /// Operates the whole cluster, through any of its hosts. It needs a tokio runtime with timers.
 #[derive(Clone)]
@@ -144,7 +145,7 @@ impl EntityAdmin {
     /// answer within the timeout is left out.
     pub async fn local_activity(&self) -> Vec<ShardActivity> {
         let mut led = self.host.admins();
-        led.retain(|member| shard_of_group(member.group()).is_some() && member.status().role == Role::Leader);
+        led.retain(|member| shard_of_group(member.group()).is_some() && leads_in_charge(&member.status()));
         let summaries = join_all(led.iter().map(|member| self.router.local_summary(member, self.timeout))).await;
         summaries.iter().flatten().map(|summary| ShardActivity::of(self.router.node, summary)).collect()
     }

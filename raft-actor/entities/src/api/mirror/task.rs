@@ -283,6 +283,10 @@ impl Task {
         rows: Rows,
         events: Vec<(Key, Bytes)>,
     ) -> Outcome {
+        // The rows may be those of the next build, of which this one would drop values.
+        if self.router.leading.is_standby(self.shard) {
+            return Err("another build has taken charge of its shard".into());
+        }
         let (scan_id, replaces_all, ends_scan) = match rows {
             Rows::Events => (0, false, false),
             Rows::Entities { scan_id, is_first, is_last } => (scan_id, is_first, is_last),

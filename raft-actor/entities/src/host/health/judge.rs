@@ -52,6 +52,18 @@ fn is_fault_of_host(member: &MemberReport, share: Share) -> bool {
     }
 }
 
+/// Returns why a rollout must not go on after the host with this report, if one of its standbys says so.
+fn held_up_rollout(report: &HostReport, shards: &[ShardView]) -> Option<(HostProblem, String)> {
+    let reason_of = |shard: &ShardView| report.members.get(&shard.group)?.standby.as_ref()?.not_ready.as_ref();
+    // The longest reason is that of a failure, and not that of a trial which still waits for its turn.
+    let waiting = shards.iter().filter_map(|shard| Some((shard.shard, reason_of(shard)?)));
+    let (shard, reason) = waiting.max_by_key(|(_, reason)| reason.len())?;
+    Some((
+        HostProblem::Standby,
+        format!("the rollout must not go on, because of its standby of shard {shard}: {reason}"),
+    ))
+}
+
 struct Judge<'a> {
     findings: &'a Findings,
     options: &'a EntityOptions,
@@ -130,8 +142,16 @@ impl Judge<'_> {
         let summary = leader.and_then(|leader| leader.summary.as_ref());
         let hosts = placement.members.iter().chain(leader.into_iter().flat_map(|leader| &leader.in_step));
         let present: Hosts = hosts.copied().filter(|host| self.is_present(*host, &reports)).collect();
-        let applies = |host: &NodeId| reports.members.get(host).is_none_or(|member| member.works());
-        let applying: Hosts = present.iter().copied().filter(applies).collect();
+        let those_that = |has: fn(&MemberReport) -> bool| -> Hosts {
+            present.iter().copied().filter(|host| reports.members.get(host).is_none_or(|member| has(member))).collect()
+        };
+        let working = those_that(MemberReport::works);
+        let applying = those_that(MemberReport::serves);
+        let standbys = reports.members.iter().filter_map(|(host, member)| Some((*host, member.standby.as_ref()?)));
+        let (build_in_charge, switch_waits) = match leader {
+            Some(leader) => (leader.in_charge.clone(), leader.switch_waits.clone()),
+            None => (standbys.clone().find_map(|(_, standby)| standby.in_charge.clone()), None),
+        };
         // A move that is complete has no need of the member that it has replaced.
         let is_needed =
             |host: &&NodeId| leader.is_none_or(|leader| leader.voter_sets.iter().any(|set| set.contains(host)));
@@ -143,7 +163,7 @@ impl Judge<'_> {
             group,
             leader_id: reports.leader.map(|(host, _)| host),
             voters: placement.members.iter().copied().collect(),
-            missing: placement.members.difference(&applying).filter(is_needed).copied().collect(),
+            missing: placement.members.difference(&working).filter(is_needed).copied().collect(),
             zones: Vec::from_iter(BTreeSet::from_iter(placement.members.iter().filter_map(zone))),
             moving_to: placement.target.as_ref().map(|target| target.iter().copied().collect()),
             moving_for: placement.target.as_ref().map(|_| moving_for.unwrap_or_default()),
@@ -154,6 +174,9 @@ impl Judge<'_> {
             set_aside_messages: summary.map(|summary| summary.set_aside_messages),
             oldest_message_age: oldest.map(|(age, _)| age),
             oldest_message_to: oldest.map(|(_, to)| to),
+            build_in_charge,
+            standbys: standbys.map(|(host, _)| host).collect(),
+            switch_waits,
             available: true,
             problems: Vec::new(),
             detail: None,
@@ -251,6 +274,13 @@ impl Judge<'_> {
             let hosts = named("host", &view.missing);
             let advice = "Start what is down. If the disks are gone, run raftctl backup --salvage";
             (ShardProblem::NoLeader, format!("it has no majority without its members on {hosts}. {advice}"))
+        } else if view.applying.is_empty()
+            && let Some(reason) = members
+                .values()
+                .filter_map(|member| member.standby.as_ref()?.not_ready.as_ref())
+                .max_by_key(|text| text.len())
+        {
+            (ShardProblem::CannotApply, format!("all its members are standbys: {reason}"))
         } else {
             (
                 ShardProblem::NoLeader,
@@ -337,6 +367,7 @@ impl Judge<'_> {
             report
                 .filter(|report| report.is_disk_low)
                 .map(|_| (HostProblem::DiskFull, "its disk is nearly full. Free some space".to_owned())),
+            if has_missing_share { report.and_then(|report| held_up_rollout(report, shards)) } else { None },
             if has_missing_share { lack.clone().map(|lack| (HostProblem::Rebuilding, lack)) } else { None },
         ];
         let (problem, detail) = problems.into_iter().flatten().next().unzip();
@@ -382,7 +413,9 @@ impl Judge<'_> {
             let settled = self.findings.leader_of(shard.group).map(|(_, leader)| leader.settled);
             let has_caught_up = report.members.get(&shard.group).zip(settled).is_some_and(|(own, settled)| {
                 // A member that has panicked gets no further with this build. It is present only if it has stored the log.
-                own.halt() == Some(Halt::Panicked) || (own.works() && own.applied >= settled)
+                let is_up_to_date =
+                    if own.standby.is_some() { !own.holds_up_rollout() } else { own.applied >= settled };
+                own.halt() == Some(Halt::Panicked) || (own.works() && is_up_to_date)
             });
             has_caught_up && shard.voters.contains(&id) && shard.present.contains(&id)
         };

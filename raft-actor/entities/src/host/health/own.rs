@@ -12,13 +12,16 @@ use raft_actor::{GroupId, LogIndex, RaftAdmin, RaftHost, Role, Status};
 
 use crate::directory::shard_of_group;
 use crate::protocol::{
-    HostReport, Hosts, LeaderReport, MemberReport, ReportRequest, ShardAnswer, ShardQuery, decode_reply, encode,
+    HostReport, Hosts, LeaderReport, MemberReport, ReportRequest, ShardAnswer, ShardQuery, StandbyReport, decode_reply,
+    encode,
 };
 use crate::routing::Router;
+use crate::routing::leading::{is_standby, leads_in_charge};
 use crate::routing::observations::{MemberHistory, Observations};
 
 /// Over how many looks the calls are averaged. There is one look in each election timeout.
 const RATE_LOOKS: usize = 5;
+const TEXT_CHARS_MAX: usize = 1_000;
 const ASKERS_MAX: usize = 1_024;
 
 pub(super) fn members_of(host: &RaftHost) -> Vec<RaftAdmin> {
@@ -97,7 +100,7 @@ async fn look_at(member: &RaftAdmin, router: &Router) {
         let is_stuck = std::mem::replace(&mut history.applied, status.last_applied) == status.last_applied && has_work;
         history.stuck_since = is_stuck.then(|| history.stuck_since.unwrap_or(now));
         history.committed = [history.committed[1], status.commit_index];
-        history.read_through != status.last_applied && !has_failed
+        history.read_through != status.last_applied && !has_failed && !is_standby(&status)
     };
     let mut answer = None;
     if has_changed {
@@ -152,6 +155,7 @@ pub(crate) async fn report(host: &RaftHost, router: &Router, request: ReportRequ
         leads_directory: (status.role == Role::Leader && directory.stopped().now_or_never().is_none())
             .then_some(status.term),
         share: own.share,
+        build: router.host.build().cloned(),
         members,
         moves: own.moving_since.iter().map(|(shard, since)| (*shard, now.since(*since))).collect(),
         drains: own.draining_since.iter().map(|(host, since)| (*host, now.since(*since))).collect(),
@@ -161,7 +165,7 @@ pub(crate) async fn report(host: &RaftHost, router: &Router, request: ReportRequ
 async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberReport) {
     let group = member.group();
     let patience = router.election_timeout() / 2;
-    let leads = || !router.health.notice_failure(member) && member.status().role == Role::Leader;
+    let leads = || !router.health.notice_failure(member) && leads_in_charge(&member.status());
     let mut summary = None;
     let mut size_bytes = None;
     if leads() {
@@ -174,6 +178,12 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
     let now = router.now();
     let history = own.members.get(&group);
     let settled = history.map_or(status.commit_index, |history| history.committed[0]);
+    let builds = status.builds.as_deref();
+    let in_charge = || builds?.in_charge.clone();
+    let standby = is_standby(&status).then(|| StandbyReport {
+        in_charge: in_charge(),
+        not_ready: builds.and_then(|builds| builds.not_ready.as_deref()).map(shorten),
+    });
     let leader = leads.then(|| LeaderReport {
         term: status.term,
         voter_sets: voter_sets(&status),
@@ -183,6 +193,10 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
         summary,
         size_bytes,
         calls_per_second: history.and_then(MemberHistory::calls_per_second),
+        in_charge: in_charge(),
+        switch_waits: builds
+            .and_then(|builds| builds.unprotected.as_deref().or(builds.waits_for.as_deref()))
+            .map(shorten),
     });
     let stuck_since =
         history.filter(|history| history.applied == status.last_applied).and_then(|history| history.stuck_since);
@@ -196,10 +210,16 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
         applied: status.last_applied,
         last: status.last_log_index,
         stuck_for: stuck_since.map_or(Duration::ZERO, |since| now.since(since)),
-        oldest_message: history.and_then(|history| history.ages.oldest(now)),
+        oldest_message: if standby.is_some() { None } else { history.and_then(|history| history.ages.oldest(now)) },
         leader,
+        standby,
     };
     (group, report)
+}
+
+/// A report has such a text for each shard, and has to fit into a message.
+fn shorten(text: &str) -> String {
+    format!("{text:.TEXT_CHARS_MAX$}")
 }
 
 fn voter_sets(status: &Status) -> Vec<Hosts> {

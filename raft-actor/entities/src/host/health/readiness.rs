@@ -8,6 +8,9 @@
 //!
 //! **It is unready until it has held its share**, so that a supervisor stops no other host while shards are short of a member. That
 //! counts once for each start. Otherwise a rebuild after the death of another host would take this one out of service, too.
+//!
+//! **A standby belongs to that share once a rollout may go on after it.** Until then its host is unready even if the shard is down, because
+//! the next host may have the last member of the build in charge. Only if all hosts run one build is there no such host to protect.
 
 use std::time::Duration;
 
@@ -90,7 +93,9 @@ fn has_symptom(host: &RaftHost, router: &Router, directory: &Status) -> bool {
 
 /// While a shard of this host is down, it cannot tell whether it has caught up.
 fn holds_share(findings: &Findings, view: &ClusterView) -> bool {
-    findings.report(view.node_id).is_some_and(|report| report.is_current)
+    let is_settled =
+        |report: &HostReport| report.is_current && !report.members.values().any(MemberReport::holds_up_rollout);
+    findings.report(view.node_id).is_some_and(is_settled)
         && view.hosts.iter().any(|host| host.id == view.node_id && !host.lacks_share)
         && view.shards.iter().all(|shard| !shard.is_down || !shard.voters.contains(&view.node_id))
 }
@@ -116,6 +121,11 @@ pub(super) fn judge_host(
     let all_lack_share = others.clone().any(|host| host.answers)
         && others.clone().all(|host| !host.answers || host.lacks_share)
         && all_hosts(|other| other.share != Share::Held);
+    let has_own_build =
+        |other: &HostReport| matches!((&report.build, &other.build), (Some(own), Some(its)) if own.counts_as(its));
+    let is_rollout_over = others.clone().all(|host| findings.report(host.id).is_some_and(has_own_build));
+    let has_unready_standby =
+        report.share != Share::Held && report.members.values().any(MemberReport::holds_up_rollout);
     let detail = own.detail.as_deref().unwrap_or_default();
     if may_be_cut_off && (serving == 0 || (reached == 0 && serving < view.shards.len())) {
         not_ready(
@@ -133,6 +143,12 @@ pub(super) fn judge_host(
         && let Some(halt) = report.members.values().find_map(MemberReport::halt)
     {
         not_ready(ErrorCode::MemberFailed, explain(halt))
+    } else if has_unready_standby && (!is_rollout_over || serving == 0 || own.lacks_share) {
+        // The reason may quote the decoder of the state, or a panic in a trial.
+        not_ready(
+            ErrorCode::Standby,
+            "one of its members is a standby, and the rollout must not go on yet; raftctl groups says why",
+        )
     } else if own.lacks_share && (report.share == Share::New || (report.share == Share::Restarted && !all_lack_share)) {
         not_ready(
             ErrorCode::Rebuilding,

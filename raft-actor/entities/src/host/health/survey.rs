@@ -133,8 +133,8 @@ impl Findings {
     }
 
     pub(crate) fn leader_of(&self, group: GroupId) -> Option<(NodeId, &LeaderReport)> {
-        let working = self.members_of(group).filter(|(_, member)| member.works());
-        let leaders = working.filter_map(|(host, member)| Some((host, member.leader.as_ref()?)));
+        let serving = self.members_of(group).filter(|(_, member)| member.serves());
+        let leaders = serving.filter_map(|(host, member)| Some((host, member.leader.as_ref()?)));
         leaders.max_by_key(|(_, leader)| leader.term)
     }
 
@@ -144,6 +144,10 @@ impl Findings {
         Room {
             free_bytes: self.reports().filter_map(|(host, report)| Some((host, free(report)?))).collect(),
             shard_bytes: self.directory.shards.iter().map(|placement| size(placement.group)).collect(),
+            is_rolling_out: self
+                .reports()
+                .flat_map(|(_, report)| report.members.values())
+                .any(|member| member.standby.is_some()),
         }
     }
 }

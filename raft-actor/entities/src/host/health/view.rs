@@ -89,6 +89,8 @@ pub enum HostProblem {
     DiskHangs,
     /// Its disk is too full for commands and for further shards.
     DiskFull,
+    /// It has a new build, and the rollout must not go on after it yet.
+    Standby,
     /// It has not held its share of the shards since its start.
     Rebuilding,
 }
@@ -134,6 +136,12 @@ pub struct ShardView {
     pub oldest_message_age: Option<Duration>,
     /// The shard for which that message waits.
     pub oldest_message_to: Option<u32>,
+    /// The build that runs its commands. `None` if it mixes builds.
+    pub build_in_charge: Option<String>,
+    /// The hosts whose members are standbys, because they run another build.
+    pub standbys: Vec<NodeId>,
+    /// What the switch to the next build waits for.
+    pub switch_waits: Option<String>,
     /// Whether it takes calls.
     pub available: bool,
     /// All its problems, the worst first.
@@ -160,7 +168,7 @@ pub enum ShardProblem {
     Lost,
     /// A handler has panicked, or its members cannot start.
     Stopped,
-    /// The builds of its hosts do not know a command in its log, or their states may be wrong.
+    /// The builds of its hosts do not know a command in its log, or none of them is in charge, or their states may be wrong.
     CannotApply,
     /// No host reports that it leads the shard.
     NoLeader,

@@ -22,8 +22,7 @@ pub(crate) trait AnyState: Send {
     fn compared_digest(&self) -> Digest;
     /// Returns the digest of all that serde saves, which a digest of the program may not cover.
     fn digest_of_all(&self) -> Digest;
-    /// Returns the name and the last id of each outbox in which a job waits that a worker has got.
-    fn outboxes_with_attempts(&self) -> Vec<(&'static str, u64)>;
+    fn report_backlog(&self, backlog: &mut Backlog);
     fn probe_decoder(&self) -> ProbeDecoder;
 }
 
@@ -49,11 +48,9 @@ impl<S: StateMachine> AnyState for S {
         Digest::of_machine(self)
     }
 
-    fn outboxes_with_attempts(&self) -> Vec<(&'static str, u64)> {
-        let mut backlog = Backlog::default();
+    fn report_backlog(&self, backlog: &mut Backlog) {
         // A report that panics has still named the outboxes before the panic.
-        drop(catch_panic(|| (const { S::HOOKS.report_backlog })(self, &QueryContext::default(), &mut backlog)));
-        backlog.outboxes_with_attempts()
+        drop(catch_panic(|| (const { S::HOOKS.report_backlog })(self, &QueryContext::default(), backlog)));
     }
 
     fn probe_decoder(&self) -> ProbeDecoder {

@@ -7,6 +7,7 @@
 //!
 //! The list does have that name if another outbox has freed it in this release. The renamed outbox is then still stored under its old name,
 //! which is a listed variant that this build does not know. Its last id identifies it among the stored bytes, also after a migration.
+//! The outboxes of entities get only the first of these tests.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -17,18 +18,27 @@ use super::any_state::AnyState;
 use crate::encoding::schema_prefix::split_schema;
 use crate::encoding::skipped::scalars;
 use crate::encoding::{NOT_PLAIN, decode_record};
+use crate::state_machine::api::backlog::Backlog;
 use crate::state_machine::formats::snapshots::SnapshotFile;
 use crate::state_machine::parts::sessions::Sessions;
 
 /// `state`: what this build has loaded from the `snapshot` of another one.
 pub(super) fn renamed_outboxes(state: &dyn AnyState, snapshot: &SnapshotFile) -> io::Result<BTreeSet<String>> {
-    let outboxes = state.outboxes_with_attempts();
-    if outboxes.is_empty() {
+    let mut backlog = Backlog { attempted_in_entities: Some(BTreeSet::new()), ..Backlog::default() };
+    state.report_backlog(&mut backlog);
+    let outboxes = backlog.outboxes_with_attempts();
+    let of_entities = backlog.attempted_in_entities.unwrap_or_default();
+    if outboxes.is_empty() && of_entities.is_empty() {
         return Ok(BTreeSet::new());
     }
     let mut body = snapshot.body();
     let applied = Sessions::load(&mut body)?.variants;
     let decoder = state.probe_decoder();
+    if !of_entities.is_empty() {
+        let renamed =
+            of_entities.into_iter().filter(|(entity, name)| applied.lacks_steps_of_entity(entity, name, &decoder));
+        return Ok(renamed.map(|(_, name)| name.to_owned()).collect());
+    }
     let old_names = applied.unknown_names(&decoder);
     let mut saved = Vec::new();
     if !old_names.is_empty() {
