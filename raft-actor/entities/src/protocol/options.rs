@@ -39,7 +39,7 @@ pub struct EntityOptions {
 
 impl EntityOptions {
     /// Sets the number of shards, from 1 to 4 096. It counts only when the cluster is founded, and can never change. Take one or
-    /// two for each host that the cluster may ever have, and enough to keep each shard below 1 GB. More shards lower the throughput.
+    /// two for each host that the cluster may ever have, and enough to keep each shard below 100 MB. More shards lower the throughput.
     pub fn new(shards: u32) -> Self {
         Self {
             shards,
