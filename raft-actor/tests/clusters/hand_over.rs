@@ -4,6 +4,7 @@ mod first_switch;
 mod large_states;
 mod probed;
 mod quiet_snapshots;
+mod several_groups;
 mod views;
 
 use std::sync::Arc;

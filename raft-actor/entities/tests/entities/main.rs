@@ -24,6 +24,7 @@ mod outside;
 mod panic_costs;
 mod panics;
 mod query_time;
+mod releases;
 mod remote_clients;
 mod results;
 mod storms;

@@ -1,0 +1,197 @@
+//! Each of several groups on a host passes its state to the next build alone.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use raft_actor::consensus::{Effect, Input, Raft};
+use raft_actor::envelope::Envelope;
+use raft_actor::internal::observer::Observer;
+use raft_actor::{DesiredMembership, GroupId, GroupOptions};
+
+use super::*;
+
+const GROUPS: u64 = 12;
+
+/// A host with its members, by their groups from 1.
+struct Tills {
+    host: RaftHost,
+    members: Vec<RaftHandle<Till>>,
+}
+
+impl Tills {
+    async fn start(host: HostBuilder, founders: u64) -> Self {
+        let host = host.start_host().await.expect("it starts");
+        let mut members = Vec::new();
+        for group in 1..=GROUPS {
+            let options = GroupOptions::default().founders(local_peers(1..=founders));
+            let member = host.open_or_create_group(group, Till::default(), options).await.expect("it starts");
+            members.push(member.with_timeout(LONG_TIMEOUT));
+        }
+        Self { host, members }
+    }
+
+    fn are_in_charge(&self) -> bool {
+        self.members.iter().all(is_in_charge)
+    }
+
+    fn are_ready_standbys(&self) -> bool {
+        let is_ready = |member: &RaftHandle<Till>| {
+            member.status().builds.as_ref().is_some_and(|its| its.is_standby && its.not_ready.is_none())
+        };
+        self.members.iter().all(is_ready)
+    }
+
+    /// Pays once in each group, and checks the sums afterwards.
+    async fn pay(&self, sum: u64) {
+        for member in &self.members {
+            member.pay().await.expect("the group serves");
+            assert_eq!(member.sum().await.expect("the group serves"), sum);
+        }
+    }
+}
+
+/// The default protects these groups, without a call.
+fn host(site: &Site, id: u64, executable: u64) -> HostBuilder {
+    site.plain_host(id).executable(executable)
+}
+
+async fn found(site: &Site, options: impl Fn(HostBuilder) -> HostBuilder) -> Vec<Tills> {
+    let hosts = join_all((1..=3).map(|id| Tills::start(options(host(site, id, OLD)), 3))).await;
+    wait_until(|| hosts.iter().all(Tills::are_in_charge)).await;
+    hosts[0].pay(1).await;
+    hosts
+}
+
+async fn replace(hosts: &mut [Tills], at: usize, next: HostBuilder) {
+    hosts[at].host.shutdown().await;
+    hosts[at] = Tills::start(next, 3).await;
+}
+
+/// A clock by which each load takes a quarter of the longest pause.
+struct SlowLoads(SlowMachine);
+
+impl TimeSource for SlowLoads {
+    fn now(&self) -> Time {
+        self.0.now()
+    }
+
+    fn wake_at(&self, time: Time, waker: &Waker) {
+        self.0.wake_at(time, waker);
+    }
+
+    fn duration_of(&self, work: SimulatedWork) -> Duration {
+        if matches!(work, SimulatedWork::Load) { Duration::from_secs(1) } else { Duration::ZERO }
+    }
+}
+
+/// All trials together take longer than one may, so none would pass if its wait counted.
+#[test]
+fn groups_take_turns_with_their_trials_and_pauses() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let mut hosts = found(&site, |host| host).await;
+        let slow = |id| host(&site, id, NEW).clock(Clock::of(Arc::new(SlowLoads(SlowMachine(site.clock.clone())))));
+        replace(&mut hosts, 2, slow(3)).await;
+        let reasons = |tills: &Tills, text: &str| {
+            let builds = tills.members.iter().filter_map(|member| member.status().builds.clone());
+            builds.filter(|its| its.waits_for.as_ref().is_some_and(|reason| reason.contains(text))).count()
+        };
+        wait_until(|| {
+            assert_eq!(reasons(&hosts[0], "failed its trial"), 0);
+            hosts[2].are_ready_standbys()
+        })
+        .await;
+        hosts[2].pay(2).await;
+
+        replace(&mut hosts, 1, slow(2)).await;
+        hosts[2].pay(3).await;
+        wait_until(|| {
+            assert!(reasons(&hosts[0], "writes are paused") <= 1 && reasons(&hosts[0], "abandoned") == 0);
+            hosts[1..].iter().all(Tills::are_in_charge)
+        })
+        .await;
+        hosts[0].pay(4).await;
+    });
+}
+
+#[test]
+fn stop_of_all_hosts_stores_the_state_of_each_group() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let hosts = found(&site, |host| host).await;
+        // Half of the groups have a command after their last snapshot.
+        site.clock.sleep(SETTLING).await;
+        for member in hosts[0].members.iter().step_by(2) {
+            member.pay().await.expect("the group serves");
+        }
+        join_all(hosts.iter().map(|tills| tills.host.shutdown())).await;
+        let rebuilt = join_all((1..=3).map(|id| Tills::start(host(&site, id, NEW), 3))).await;
+        for (member, sum) in rebuilt[0].members.iter().zip([2, 1].into_iter().cycle()) {
+            assert_eq!(member.sum().await.expect("the new build serves"), sum);
+        }
+    });
+}
+
+#[derive(Default)]
+struct SentMessages(AtomicU64);
+
+impl Observer for SentMessages {
+    fn before(&self, _: GroupId, _: &Raft, _: &Input) {}
+
+    fn after(&self, _: GroupId, _: &Raft, _: &[Effect]) {}
+
+    fn on_send(&self, _: &Envelope) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn idle_groups_stay_quiescent_beside_a_canary() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let sent = Arc::new(SentMessages::default());
+        let observed = |host: HostBuilder| host.observer(Arc::clone(&sent) as _);
+        let mut hosts = found(&site, observed).await;
+        replace(&mut hosts, 2, observed(host(&site, 3, NEW))).await;
+        site.clock.sleep(10 * SETTLING).await;
+        sent.0.store(0, Ordering::Relaxed);
+        for _ in 0..300 {
+            site.clock.sleep(Duration::from_secs(1)).await;
+            assert!(hosts[2].are_ready_standbys());
+        }
+        // In each half minute, a group has one round of heartbeats, and each member asks the two others.
+        let count = sent.0.load(Ordering::Relaxed);
+        assert!(count <= GROUPS * 10 * 20, "{count}");
+
+        hosts[2].pay(2).await;
+        assert!(hosts[2].are_ready_standbys());
+        replace(&mut hosts, 1, host(&site, 2, NEW)).await;
+        wait_until(|| hosts[1..].iter().all(Tills::are_in_charge)).await;
+    });
+}
+
+#[test]
+fn group_moves_onto_hosts_with_another_build() {
+    in_virtual_time(async {
+        let site = Site::new(5);
+        let founders = |host: HostBuilder| host.peers(local_peers(1..=3));
+        let first = |id| {
+            let host = RaftHost::builder()
+                .node(id)
+                .transport(site.network.transport(id))
+                .placement(Placement::current_thread());
+            founders(host).disk(site.disks[id as usize - 1].process()).data_dir("/data").log_segment_bytes(64 << 10)
+        };
+        let old = join_all((1..=3).map(|id| Tills::start(first(id).found_if_empty().executable(OLD), 3))).await;
+        wait_until(|| old.iter().all(Tills::are_in_charge)).await;
+        old[0].pay(1).await;
+        let new = join_all([4, 5].map(|id| Tills::start(first(id).join().executable(NEW), 3))).await;
+        let moved = &old[0].members[0];
+        for (voters, added) in [([1, 2, 4], 4), ([1, 4, 5], 5)] {
+            let wanted = DesiredMembership::of_voters(voters).address(added, format!("local:{added}"));
+            moved.change_membership(wanted).await.expect("a standby catches up");
+        }
+        wait_until(|| new.iter().all(|tills| is_in_charge(&tills.members[0]))).await;
+        assert_eq!(new[0].members[0].sum().await.expect("the new build serves"), 1);
+        assert!(is_in_charge(&old[0].members[1]), "the other groups stay with the old build");
+    });
+}
