@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bad_request::BadRequest;
 use super::{PageOptions, TIMEOUT_MS_DEFAULT, Target, explained, timeout};
+use crate::clock::millis;
 use crate::handle::StatusReport;
 use crate::{RaftAdmin, Status};
 
@@ -47,6 +48,34 @@ pub(super) struct StatusResponse {
     /// The HTTP addresses of removed nodes, as far as the application remembers them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     removed_http: BTreeMap<NodeId, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    whole_host: Option<WholeHost>,
+}
+
+/// What a script that restarts a host of several groups has to know about their builds.
+#[derive(Serialize)]
+struct WholeHost {
+    /// The sum for all groups, because they share the disk and the stop timeout.
+    save_at_stop_ms: u64,
+    stop_timeout_ms: u64,
+    /// In any group.
+    has_failed_trial: bool,
+    /// In every group that has a build in charge.
+    is_standby: bool,
+}
+
+impl WholeHost {
+    fn of(groups: &[RaftAdmin]) -> Option<Self> {
+        let statuses = Vec::from_iter(groups.iter().map(RaftAdmin::status));
+        let builds = Vec::from_iter(statuses.iter().filter_map(|status| status.builds.as_ref()));
+        let first = builds.first().filter(|_| groups.len() > 1)?;
+        Some(Self {
+            save_at_stop_ms: millis(builds.iter().map(|its| its.snapshot_time).sum()),
+            stop_timeout_ms: millis(first.stop_timeout),
+            has_failed_trial: builds.iter().any(|its| its.has_failed_trial),
+            is_standby: builds.iter().all(|its| its.is_standby),
+        })
+    }
 }
 
 impl StatusResponse {
@@ -56,6 +85,7 @@ impl StatusResponse {
             report: node.report_of(Arc::clone(status)),
             http: page.map(PageOptions::known_nodes),
             removed_http: page.map(PageOptions::removed_nodes).unwrap_or_default(),
+            whole_host: None,
         }
     }
 }
@@ -71,5 +101,6 @@ pub(super) async fn status(http: HttpRequest, target: Target) -> actix_web::Resu
             node.with_timeout(timeout).read_barrier().await.map_err(explained(&node))?;
         }
     }
-    Ok(HttpResponse::Ok().json(StatusResponse::of(&node, &node.status(), http.app_data())))
+    let response = StatusResponse::of(&node, &node.status(), http.app_data());
+    Ok(HttpResponse::Ok().json(StatusResponse { whole_host: WholeHost::of(&target.groups()), ..response }))
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use raft_actor::consensus::{PeerState, Time};
 use raft_actor::internal::HostExtension;
-use raft_actor::{DesiredMembership, NodeId, Role, Status};
+use raft_actor::{DesiredMembership, NodeId, Role, Status, revision};
 
 use super::any_shard::ShardMember;
 use super::restore::Steps;
@@ -148,6 +148,16 @@ async fn found(member: &ShardMember, timeout: Duration) -> Result<(), Box<dyn Er
     raft.watch()
         .wait_for(|own| own.commands_version >= cluster.commands_version && own.revision >= cluster.revision)
         .await?;
+    // A shard that has run no command gets its first build in charge without a check of the members' states.
+    let lacks_charge = |own: &Status| {
+        own.revision >= revision::ONE_BUILD_BY_DEFAULT && own.builds.as_ref().is_some_and(|its| its.in_charge.is_none())
+    };
+    for _ in 0..50 {
+        if !lacks_charge(&raft.status()) {
+            break;
+        }
+        router.sleep(router.election_timeout() / 50).await;
+    }
     let layout = Layout { shards: directory.shard_count(), queue_bytes_max: router.options.queue_bytes_max };
     state.write(ShardCommand::Found(layout), timeout).await?;
     while let Reply(Ok(ShardAnswer::Summary(ShardSummary {

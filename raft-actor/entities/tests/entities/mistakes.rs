@@ -71,7 +71,8 @@ build!(NextFrozenBank, NextFrozenAccount, |_| false, version 1);
 build!(LuckyBank, LuckyAccount, |to| to != "lucky" || IS_LUCKY.swap(false, Ordering::Relaxed));
 
 async fn start<T: EntityTypes>(site: &Site, hosts: u64) -> Outcome<Vec<EntityHost<T>>> {
-    Ok(try_join_all((1..=hosts).map(|id| EntityHost::start(site.host(id).strict(), EntityOptions::new(1)))).await?)
+    let builders = (1..=hosts).map(|id| site.host(id).strict().allow_mixed_builds());
+    Ok(try_join_all(builders.map(|host| EntityHost::start(host, EntityOptions::new(1)))).await?)
 }
 
 async fn member<T: EntityTypes>(host: &EntityHost<T>) -> RaftAdmin {

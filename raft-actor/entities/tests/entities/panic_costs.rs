@@ -90,7 +90,7 @@ impl Bank {
     async fn start() -> Outcome<Self> {
         let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
         let host = host.peers([(1, "local:1")]).found_if_empty().check_state_every(Duration::ZERO);
-        let host = EntityHost::start(host, EntityOptions::new(1).supervised()).await?;
+        let host = EntityHost::start(host.allow_mixed_builds(), EntityOptions::new(1).supervised()).await?;
         host.admin().wait_until_balanced().await?;
         Ok(Self(host))
     }

@@ -362,7 +362,7 @@ async fn earlier_build_starts_again_after_a_restart_with_one_that_would_lose_val
     let bad = replace_last::<lossy::Bank>(&mut old, site.host(1).executable(LOSSY), &options).await?;
     assert_eq!(account::<lossy::Account>(&bad, &unused).ask(Sum).await?, 0);
     let says_why = |view: &ClusterView| view.shards[0].detail.as_ref().is_some_and(|text| text.contains("`fees`"));
-    assert_eq!(view_when(bad.admin(), says_why).await.shards[0].problems, [ShardProblem::CannotApply]);
+    assert!(view_when(bad.admin(), says_why).await.shards[0].problems.contains(&ShardProblem::CannotApply));
     assert_eq!(bad.admin().directory().status().commands_version, 0);
     bad.shutdown().await;
 

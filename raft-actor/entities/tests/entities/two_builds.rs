@@ -74,7 +74,7 @@ async fn new_cluster_gets_the_newest_revision_and_an_existing_one_only_that_of_i
     let new = Site::of(3)?;
     let existing = Site::of(3)?;
     for (site, version_max, expected) in
-        [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::HISTORIES)]
+        [(&new, u32::MAX, revision::NEWEST), (&existing, 0, 0), (&existing, u32::MAX, revision::ONE_BUILD_BY_DEFAULT)]
     {
         let builders = (1..=3).map(|id| site.host(id).commands_version_max(version_max));
         let hosts = try_join_all(builders.map(|host| start::<first::Mall>(host, EntityOptions::new(2)))).await?;

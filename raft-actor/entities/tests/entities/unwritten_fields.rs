@@ -63,7 +63,7 @@ build!(corrected,);
 build!(declaring, #[serde(skip_serializing, alias = "unwritten:hash")]);
 
 async fn start<T: EntityTypes>(site: &Site, executable: u64) -> Outcome<EntityHost<T>> {
-    Ok(EntityHost::start(site.host(1).executable(executable), EntityOptions::new(1)).await?)
+    Ok(EntityHost::start(site.host(1).executable(executable).allow_mixed_builds(), EntityOptions::new(1)).await?)
 }
 
 #[actix_rt::test]

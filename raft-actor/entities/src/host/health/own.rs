@@ -195,7 +195,9 @@ async fn report_member(member: &RaftAdmin, router: &Router) -> (GroupId, MemberR
         calls_per_second: history.and_then(MemberHistory::calls_per_second),
         in_charge: in_charge(),
         switch_waits: builds
-            .and_then(|builds| builds.unprotected.as_deref().or(builds.waits_for.as_deref()))
+            .and_then(|builds| {
+                [&builds.unprotected, &builds.too_large, &builds.waits_for].into_iter().find_map(Option::as_deref)
+            })
             .map(shorten),
     });
     let stuck_since =
