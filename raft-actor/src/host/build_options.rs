@@ -156,18 +156,6 @@ impl BuildOptions {
         Self { is_snapshot_interval_chosen, ..host.clone() }
     }
 
-    /// Fails if the program asks for one build at a time, and `is_supported` is false. `what` describes the host.
-    pub(super) fn check(&self, is_supported: bool, what: &str) -> Result<(), StartError> {
-        if is_supported || !self.is_asked_for {
-            return Ok(());
-        }
-        let what = format!(
-            "one_build_at_a_time is only for one group whose state is in memory, and {what}. Remove that call, and give each changed rule \
-             a version; see docs/guide/COMPATIBILITY.md"
-        );
-        Err(StartError::Settings { what })
-    }
-
     /// Fails if the member asks for one build at a time, and the host has no hash of its executable.
     fn check_executable(&self, hash: Option<u64>) -> Result<(), StartError> {
         if hash.is_some() || !self.is_wanted() {
