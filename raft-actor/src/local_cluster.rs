@@ -109,9 +109,22 @@ impl LocalClusterBuilder {
         self
     }
 
-    /// Keeps the logs in this directory, and does not delete it.
+    /// Keeps the logs in this directory, and does not delete it. Another executable may open it later, so the cluster then runs
+    /// [one build at a time](crate::HostBuilder::one_build_at_a_time), like any other.
     pub fn data_dir(mut self, path: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(path.into());
+        self
+    }
+
+    /// See [`HostBuilder::one_build_at_a_time`](crate::HostBuilder::one_build_at_a_time).
+    pub fn one_build_at_a_time(mut self) -> Self {
+        self.member.builds.is_asked_for = true;
+        self.strict()
+    }
+
+    /// See [`HostBuilder::allow_mixed_builds`](crate::HostBuilder::allow_mixed_builds).
+    pub fn allow_mixed_builds(mut self) -> Self {
+        self.member.builds.allows_mixed_builds = true;
         self
     }
 

@@ -23,8 +23,8 @@ const MIXED_BUILDS_VARIABLE: &str = "RAFT_ALLOW_MIXED_BUILDS";
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct BuildOptions {
-    is_asked_for: bool,
-    allows_mixed_builds: bool,
+    pub(crate) is_asked_for: bool,
+    pub(crate) allows_mixed_builds: bool,
     release_name: Option<Arc<str>>,
     holds_switch: bool,
     /// Whether the group lives and ends in this process, so that it never meets another build.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
 
 use super::StartError;
-use crate::builds::Charge;
 use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
 use crate::revision;
@@ -257,12 +256,11 @@ impl MemberConfig {
     }
 
     /// Returns the revision that these options need.
-    pub(super) fn needed_revision(&self, is_supervised: bool, charge: &Charge) -> u32 {
+    pub(super) fn needed_revision(&self, is_supervised: bool) -> u32 {
         let has_key_lifetime = self.key_limits.lifetime != KeyLimits::default().lifetime;
         let needs = [
             (is_supervised, revision::SUPERVISION),
             (has_key_lifetime, revision::KEY_SETTINGS),
-            (self.builds.is_wanted(), charge.revision_of_next_switch()),
             (self.builds.is_wanted_by_followers, revision::ONE_BUILD_BY_DEFAULT),
             (self.dates.are_needed, revision::DATE_AND_RANDOM),
         ];

@@ -134,7 +134,10 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
         cannot_undo: config.is_supervised && machine.undoes_panics && lacks_needed_revision,
     };
     let mut needs = machine.needs;
-    needs.add(Needs::rules_of(config.needed_revision(is_supervised, &state.charge)));
+    needs.add(Needs::rules_of(config.needed_revision(is_supervised)));
+    if config.builds.is_wanted() && state.charge.release.is_none() {
+        needs.add(Needs::FIRST_SWITCH);
+    }
 
     let rules = guard_rules(executable, config, traits, &machine, &log);
     let is_standby = state.foreign.is_some();

@@ -431,7 +431,7 @@ impl CommandVersions {
             PeerVersion::Asked { .. } => None,
         });
         // A silent member may have an older build, so ask no more of it than necessary. Each build with preambles knows keys.
-        let necessary = self.wanted().revision.min(self.needs.revision().max(revision::IDEMPOTENCY_KEYS));
+        let necessary = self.wanted().revision.min(self.needs.revision_of_commands().max(revision::IDEMPOTENCY_KEYS));
         let revision = answers.fold(necessary, u32::min);
         let present = self.in_use.highest(self.appended);
         if revision > present.revision && cx.is_leader() && self.may_raise_revision(cx) {

@@ -82,7 +82,11 @@ build!(changed, steps: [Remind, Cancel, Ship, Pack, Order], limit: 9, timers: { 
 build!(gated, steps: [Order, Pack, Ship, Cancel, Remind], limit: 2, timers: { #[since(1)] reminders, ships, cancels }, version: 1);
 
 fn on_disk(host: HostBuilder, disk: &SimDisk) -> HostBuilder {
-    host.disk(disk.process()).data_dir("/data").log_segment_bytes(64 << 10).placement(Placement::current_thread())
+    host.disk(disk.process())
+        .data_dir("/data")
+        .log_segment_bytes(64 << 10)
+        .placement(Placement::current_thread())
+        .allow_mixed_builds()
 }
 
 fn only_host(disk: &SimDisk) -> HostBuilder {

@@ -253,7 +253,7 @@ fn first_state_of_the_leader_counts_beside_the_date() {
         let own = |id| Ticket { index: 0, date: SystemTime::UNIX_EPOCH, number: id };
         let start = async |id| {
             let first = Lottery { tickets: vec![own(id)], ..Lottery::default() };
-            site.host(id).executable(id).start(first).await.unwrap().with_timeout(LONG_TIMEOUT)
+            site.host(id).allow_mixed_builds().executable(id).start(first).await.unwrap().with_timeout(LONG_TIMEOUT)
         };
         let members = join_all((1..=3).map(start)).await;
         let sold = members[0].sell(1).await.unwrap();

@@ -71,15 +71,11 @@ impl Site {
         Self { network: LocalNetwork::default(), disks, clock: Clock::start() }
     }
 
-    fn plain_host(&self, id: u64) -> HostBuilder {
+    fn host(&self, id: u64, executable: u64) -> HostBuilder {
         let peers = local_peers(1..=self.disks.len() as u64);
         let host = RaftHost::builder().node(id).transport(self.network.transport(id)).peers(peers).found_if_empty();
         let host = host.disk(self.disks[id as usize - 1].process()).data_dir("/data").log_segment_bytes(64 << 10);
-        host.placement(Placement::current_thread())
-    }
-
-    fn host(&self, id: u64, executable: u64) -> HostBuilder {
-        self.plain_host(id).executable(executable)
+        host.placement(Placement::current_thread()).executable(executable)
     }
 
     /// Starts all voters with the old build, and lets that take charge.

@@ -30,7 +30,12 @@ fn flip_bit(data: &Path, node: u64, at: usize) {
 }
 
 async fn cluster_with_entries(data: &Path, nodes: u64) -> LocalCluster<Counter> {
-    let cluster = LocalCluster::<Counter>::builder(nodes).data_dir(data).start(Counter::default).await.expect("starts");
+    let cluster = LocalCluster::<Counter>::builder(nodes)
+        .data_dir(data)
+        .allow_mixed_builds()
+        .start(Counter::default)
+        .await
+        .expect("starts");
     write_entries(&cluster).await;
     cluster
 }
@@ -94,7 +99,8 @@ async fn single_server_refuses_to_start_on_damaged_log() {
 #[tokio::test]
 async fn leader_finding_damage_stops_and_is_repaired() {
     let place = tempfile::tempdir().expect("a directory");
-    let builder = LocalCluster::<Counter>::builder(3).data_dir(place.path());
+    // The snapshot of a stop would replace the damaged entries.
+    let builder = LocalCluster::<Counter>::builder(3).data_dir(place.path()).allow_mixed_builds();
     let mut cluster = builder.start(Counter::default).await.expect("starts");
     cluster.leader().await;
     cluster.stop(3).await;

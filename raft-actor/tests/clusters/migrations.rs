@@ -36,16 +36,12 @@ impl Site {
         Self { network: LocalNetwork::default(), place: tempfile::tempdir().expect("a directory"), founders }
     }
 
-    /// Returns a host that allows mixed builds. Each schema is another executable.
-    fn plain_host<S: StateMachine>(&self, id: u64) -> HostBuilder {
+    /// Each schema is another executable.
+    fn host<S: StateMachine>(&self, id: u64) -> HostBuilder {
         let host = host_on_disk(&self.network, self.place.path(), id).cluster("bank");
         let host = host.peers(local_peers(1..=self.founders.max(id))).found_if_empty().switch_pause_max(LONG_TIMEOUT);
         let host = host.executable(u64::from(S::HOOKS.schema.number()) + 1);
         if id > self.founders { host.join() } else { host }
-    }
-
-    fn host<S: StateMachine>(&self, id: u64) -> HostBuilder {
-        self.plain_host::<S>(id).one_build_at_a_time()
     }
 
     async fn start<S: StateMachine + Default>(&self, id: u64) -> RaftHandle<S> {
@@ -237,7 +233,7 @@ async fn faulty_or_missing_migration_never_takes_charge_of_a_single_voter() {
 #[actix_rt::test]
 async fn backup_without_a_build_in_charge_is_migrated_once() {
     let site = Site::new(1);
-    let old = start::<Euros>(site.plain_host::<Euros>(1)).await;
+    let old = start::<Euros>(site.host::<Euros>(1).allow_mixed_builds()).await;
     deposit(&old, "ann", 3).await;
     let backup = BackupFile::open(site.back_up(&old.admin()).await).expect("it is complete");
     old.shutdown().await;
@@ -254,10 +250,10 @@ async fn backup_without_a_build_in_charge_is_migrated_once() {
 }
 
 #[actix_rt::test]
-async fn schema_in_the_release_that_adds_the_call_runs_no_old_command() {
-    const REASON: &str = "start the earlier build with one_build_at_a_time";
+async fn schema_in_the_release_that_ends_mixed_builds_runs_no_old_command() {
+    const REASON: &str = "start the earlier build on all nodes";
     let site = Site::new(1);
-    let old = start::<Euros>(site.plain_host::<Euros>(1)).await;
+    let old = start::<Euros>(site.host::<Euros>(1).allow_mixed_builds()).await;
     deposit(&old, "ann", 3).await;
     old.shutdown().await;
     let new = site.start::<Cents>(1).await;
@@ -265,7 +261,7 @@ async fn schema_in_the_release_that_adds_the_call_runs_no_old_command() {
     assert!(format!("{halt:?}").contains(REASON), "{halt:?}");
     new.shutdown().await;
 
-    let old = start::<Euros>(site.plain_host::<Euros>(1)).await;
+    let old = start::<Euros>(site.host::<Euros>(1).allow_mixed_builds()).await;
     deposit(&old, "ann", 1).await;
     old.admin().snapshot().await.expect("it has a state");
     deposit(&old, "ann", 1).await;
@@ -278,8 +274,6 @@ async fn schema_in_the_release_that_adds_the_call_runs_no_old_command() {
 #[actix_rt::test]
 async fn new_cluster_begins_with_its_schema() {
     let site = Site::new(1);
-    let error = site.plain_host::<Cents>(1).start(Cents::default()).await.expect_err("it lacks the call");
-    assert!(error.to_string().contains("a state with a schema needs one_build_at_a_time"), "{error}");
     for expected in [5, 10] {
         let node = site.start::<Cents>(1).await;
         await_charge(&node.admin()).await;
@@ -288,7 +282,6 @@ async fn new_cluster_begins_with_its_schema() {
         node.shutdown().await;
     }
 
-    // The tests of a program need no call.
     let cluster = LocalCluster::<Cents>::start(3).await.expect("it starts");
     let node = cluster.node(1).with_timeout(LONG_TIMEOUT);
     node.deposit_cents("ann".to_owned(), 5).await.expect("it serves");

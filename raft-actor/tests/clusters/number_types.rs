@@ -84,7 +84,7 @@ enum Stored {
 fn host<P: Price>(place: &Path, stored: Stored) -> HostBuilder {
     let host = host_on_disk(&LocalNetwork::default(), place, 1).peers(local_peers([1])).found_if_empty();
     let host = host.executable(P::EXECUTABLE).switch_pause_max(LONG_TIMEOUT);
-    if stored == Stored::ByBuildInCharge { host.one_build_at_a_time() } else { host.strict() }
+    if stored == Stored::ByBuildInCharge { host.strict() } else { host.strict().allow_mixed_builds() }
 }
 
 async fn start<P: Price>(host: HostBuilder) -> RaftHandle<Shop<P>> {

@@ -41,7 +41,7 @@ replicated_actor!(Shop { commands { order: Order } outboxes { orders: Order } })
 
 async fn open(data: &Path) -> Outcome<RaftHandle<Shop>> {
     let host = single_host(&LocalNetwork::default()).data_dir(data).log_segment_bytes(64 << 10).log_tail(0);
-    Ok(host.start(Shop::default()).await?.with_timeout(LONG_TIMEOUT))
+    Ok(host.allow_mixed_builds().start(Shop::default()).await?.with_timeout(LONG_TIMEOUT))
 }
 
 async fn write(to: &Path) -> Outcome {

@@ -37,7 +37,8 @@ impl Site {
             .peers(local_peers(1..=3))
             .found_if_empty();
         let host = host.disk(self.disks[id as usize - 1].process()).data_dir("/data").log_segment_bytes(64 << 10);
-        host.placement(Placement::current_thread())
+        // The first switch would raise each group to its own revision.
+        host.placement(Placement::current_thread()).allow_mixed_builds()
     }
 
     /// Starts the founders. `is_held`: whether the third one limits the version of commands.

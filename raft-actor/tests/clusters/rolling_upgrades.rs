@@ -87,7 +87,7 @@ impl Servers {
     async fn start<C: Command>(&self, id: u64) -> RaftHandle<SumMachine<C>> {
         let settings = Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() };
         let builder = host_on_disk(&self.network, self.place.path(), id).log_segment_bytes(64 << 10);
-        let builder = builder.settings(settings).peers(local_peers(1..=3)).found_if_empty();
+        let builder = builder.settings(settings).peers(local_peers(1..=3)).found_if_empty().allow_mixed_builds();
         let handle = builder.start(SumMachine(0, std::marker::PhantomData)).await.expect("starts");
         handle.with_timeout(Duration::from_secs(30))
     }

@@ -84,7 +84,9 @@ fn check_turns(from_bytes: u64, expected: [u64; 3], meanwhile: impl AsyncFnOnce(
         let begun = Arc::<AtomicU64>::default();
         for id in 1..=3 {
             let host = host_on_this_thread(&network, id, 3).clock(Clock::of(Arc::new(SlowSaves(clock.clone()))));
-            let host = host.snapshot_every_bytes(DUE_BYTES as u64).stagger_snapshots_from(from_bytes);
+            // The first switch would take snapshots of its own.
+            let host =
+                host.allow_mixed_builds().snapshot_every_bytes(DUE_BYTES as u64).stagger_snapshots_from(from_bytes);
             nodes.push(host.start(Counted(Arc::clone(&begun))).await.expect("starts").with_timeout(LONG_TIMEOUT));
         }
         nodes[0].write("x".repeat(DUE_BYTES)).await.expect("all nodes run");

@@ -232,7 +232,7 @@ async fn failed_snapshot_is_reported_and_node_serves() {
 #[tokio::test]
 async fn damaged_or_missing_snapshot_is_refused_by_name() {
     let place = tempfile::tempdir().expect("a directory");
-    let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).log_tail(0);
+    let builder = LocalCluster::<Ledger>::builder(1).data_dir(place.path()).log_tail(0).allow_mixed_builds();
     let mut cluster = builder.start(Ledger::default).await.expect("starts");
     write(cluster.node(1), 0..100, 1).await;
     cluster.node(1).snapshot().await.expect("it is taken");
@@ -335,7 +335,7 @@ async fn leader_retakes_damaged_snapshot_and_sends_it() {
     let place = tempfile::tempdir().expect("a directory");
     let settings = Settings { log_tail_bytes_max: 0, ..Settings::default() };
     let builder = LocalCluster::<Ledger>::builder(3).settings(settings).data_dir(place.path()).log_tail(0);
-    let mut cluster = builder.start(Ledger::default).await.expect("starts");
+    let mut cluster = builder.allow_mixed_builds().start(Ledger::default).await.expect("starts");
     cluster.leader().await;
     cluster.stop(3).await;
     write(cluster.node(1), 0..500, 10).await;

@@ -13,7 +13,7 @@ use crate::support::single_host;
 
 /// Returns why this state does not start.
 async fn refusal<S: StateMachine>(state: S) -> Option<String> {
-    match single_host(&LocalNetwork::default()).in_memory().start(state).await {
+    match single_host(&LocalNetwork::default()).in_memory().snapshot_every(1_000).start(state).await {
         Ok(raft) => {
             raft.shutdown().await;
             None

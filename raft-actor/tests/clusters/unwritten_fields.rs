@@ -102,7 +102,7 @@ impl Cluster {
             .found_if_empty()
             .data_dir(self.data.path().join(id.to_string()))
             .log_tail(0);
-        if self.has_one_build { builder.one_build_at_a_time() } else { builder }
+        if self.has_one_build { builder } else { builder.allow_mixed_builds() }
     }
 
     /// Starts the hiding build, whose nodes get a snapshot of the empty state, and then a user with a hash.

@@ -268,7 +268,13 @@ async fn recovery_of_a_stranded_follower_keeps_its_state() {
     with_stranded_follower(&data).await.shutdown().await;
     raft_actor::recovery::recover(data.of_node(2)).expect("recovers");
     let transport = LocalNetwork::default().transport(2);
-    let host = RaftHost::builder().node(2).cluster("local").data_dir(data.of_node(2)).transport(transport).strict();
+    let host = RaftHost::builder()
+        .allow_mixed_builds()
+        .node(2)
+        .cluster("local")
+        .data_dir(data.of_node(2))
+        .transport(transport)
+        .strict();
     let raft = host.join().start(Till::<0>::default()).await.expect("starts").with_timeout(PATIENCE);
     assert_eq!(raft.apply_once(1).await.expect("served"), 1_001, "only the missing payment is lost");
 }

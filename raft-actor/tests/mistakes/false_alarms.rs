@@ -216,7 +216,7 @@ async fn time_of_the_start_loads_no_first_state_in_a_program_that_is_not_strict(
     assert_eq!(sums(&data.start::<NextShowsStartTime>().await).await, [(990, true); 3]);
 
     let data = Data::new();
-    let builder = LocalCluster::<ShowsStartTime>::builder(1).data_dir(data.of_node(1));
+    let builder = LocalCluster::<ShowsStartTime>::builder(1).data_dir(data.of_node(1)).allow_mixed_builds();
     let mut alone = builder.start(ShowsStartTime::default).await.expect("starts");
     assert_eq!(pay_ten(&alone).await, 990);
     alone.restart(1).await.expect("starts");

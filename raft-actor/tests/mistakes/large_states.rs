@@ -18,7 +18,8 @@ use raft_test_support::warnings::Warnings;
 
 fn alone() -> HostBuilder {
     let host = RaftHost::builder().node(1).in_memory().transport(LocalNetwork::default().transport(1));
-    host.peers([(1, "local:1")]).found_if_empty().check_state_every(Duration::ZERO)
+    // The snapshots of one build at a time would clone the state too.
+    host.allow_mixed_builds().peers([(1, "local:1")]).found_if_empty().check_state_every(Duration::ZERO)
 }
 
 /// Runs a test in virtual time, with a node on the same thread.

@@ -190,7 +190,11 @@ async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
     remove_stop_states(&data);
     let network = LocalNetwork::default();
     let start = async |id: u64, accepted: &str| {
-        let host = RaftHost::builder().node(id).data_dir(data.of_node(id)).transport(network.transport(id));
+        let host = RaftHost::builder()
+            .allow_mixed_builds()
+            .node(id)
+            .data_dir(data.of_node(id))
+            .transport(network.transport(id));
         let host =
             host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}")))).found_if_empty().strict().executable(7);
         host.cluster("local").accept_replay(accepted).start(Room::new(MovedWithFee::default())).await.expect("starts")
@@ -273,6 +277,7 @@ async fn loss_in_a_received_snapshot_outlives_a_restart() {
     let host = |id: u64| {
         let peers = (1..=3_u64).map(|peer| (peer, format!("local:{peer}")));
         RaftHost::builder()
+            .allow_mixed_builds()
             .node(id)
             .data_dir(data.of_node(id))
             .transport(network.transport(id))

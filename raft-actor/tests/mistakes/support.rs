@@ -66,8 +66,9 @@ impl Data {
         Self(TempDir::new().expect("a directory"))
     }
 
+    /// The guards are about builds that mix, so the cluster allows that.
     pub(crate) fn builder(&self) -> LocalClusterBuilder {
-        LocalCluster::<Till<0>>::builder(3).data_dir(self.0.path())
+        LocalCluster::<Till<0>>::builder(3).data_dir(self.0.path()).allow_mixed_builds()
     }
 
     pub(crate) async fn start<S: StateMachine + Default>(&self) -> LocalCluster<S> {

@@ -63,7 +63,11 @@ struct Site {
 
 impl Site {
     fn host(&self, id: u64, executable: u64) -> HostBuilder {
-        let host = RaftHost::builder().node(id).data_dir(self.data.of_node(id)).transport(self.network.transport(id));
+        let host = RaftHost::builder()
+            .allow_mixed_builds()
+            .node(id)
+            .data_dir(self.data.of_node(id))
+            .transport(self.network.transport(id));
         host.peers((1..=3).map(|id| (id, format!("local:{id}")))).found_if_empty().executable(executable).supervised()
     }
 

@@ -202,8 +202,9 @@ fn limit_on_the_version_also_holds_the_revision() {
 
 #[test]
 fn supervision_rehearses_only_a_state_that_forks() {
-    let answer =
-        |start: StartDecision| (start.member.is_supervised, start.halts_at_panic, start.member.needs.revision());
+    let answer = |start: StartDecision| {
+        (start.member.is_supervised, start.halts_at_panic, start.member.needs.revision_of_commands())
+    };
     assert_rows(
         answer,
         &[
@@ -212,6 +213,15 @@ fn supervision_rehearses_only_a_state_that_forks() {
             (&[SUPERVISED, NO_FORK], (false, true, 0)),
             (&[SUPERVISED, DATABASE], (false, false, revision::FAILED_FUNCTIONS)),
         ],
+    );
+}
+
+#[test]
+fn only_a_group_without_a_build_in_charge_needs_the_revision_of_the_first_switch() {
+    let mixed: Change = |case| case.options.builds.allows_mixed_builds = true;
+    assert_rows(
+        |start| start.member.needs.revision(),
+        &[(&[], revision::ONE_BUILD_BY_DEFAULT), (&[IN_CHARGE], 0), (&[STANDBY], 0), (&[mixed], 0)],
     );
 }
 

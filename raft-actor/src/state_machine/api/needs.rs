@@ -13,6 +13,8 @@ impl Needs {
     pub(crate) const FIRST_HISTORY: Self = Self(1 << 30);
     /// A call to an address has been applied.
     pub(crate) const ORDERED_CALLS: Self = Self(1 << 29);
+    /// The group waits for its first build in charge. That needs all members, so it is no reason to pass over a silent one.
+    pub(crate) const FIRST_SWITCH: Self = Self(1 << 28);
 
     /// Returns the need for the rules of this revision and of all earlier ones.
     #[inline]
@@ -31,6 +33,13 @@ impl Needs {
     /// Returns the lowest revision that meets these needs in an existing group.
     #[inline]
     pub(crate) fn revision(self) -> u32 {
+        let of_switch = if self.contains(Self::FIRST_SWITCH) { revision::ONE_BUILD_BY_DEFAULT } else { 0 };
+        self.revision_of_commands().max(of_switch)
+    }
+
+    /// Like [`revision`](Self::revision), for the needs that a command may have.
+    #[inline]
+    pub(crate) fn revision_of_commands(self) -> u32 {
         let of = |need, revision| if self.contains(need) { revision } else { 0 };
         let apart = of(Self::HISTORY, revision::HISTORIES).max(of(Self::ORDERED_CALLS, revision::ORDERED_CALLS));
         self.0.trailing_ones().max(apart)

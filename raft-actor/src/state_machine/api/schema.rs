@@ -120,8 +120,8 @@ impl OwnSchema {
         }
         Err(format!(
             "the state has schema {stored}, and this build has schema {own}. It migrates only a snapshot that the build in charge has \
-             taken, and never runs that build's commands. If no build is in charge, start the earlier build with one_build_at_a_time \
-             on all nodes, and deploy this one when it is in charge; see {PAGE}"
+             taken, and never runs that build's commands. If no build is in charge, start the earlier build on all nodes, \
+             without allow_mixed_builds, and deploy this one when it is in charge; see {PAGE}"
         ))
     }
 }

@@ -40,10 +40,10 @@ impl<const HAS_DATES: bool, const VERSION: u32> StateMachine for Booth<HAS_DATES
 /// Returns a stopped group with one command, and with the revision of supervision.
 async fn existing_site() -> Site {
     let site = Site::new();
-    let members = site.start::<Old>(|host| host.commands_version_max(0)).await;
+    let members = site.start::<Old>(|host| host.allow_mixed_builds().commands_version_max(0)).await;
     members[0].write(()).await.unwrap();
     stop(members).await;
-    let members = site.start::<Old>(HostBuilder::supervised).await;
+    let members = site.start::<Old>(|host| host.allow_mixed_builds().supervised()).await;
     sleep(SETTLING).await;
     members[0].write(()).await.unwrap();
     assert_eq!(members[0].status().revision, revision::SUPERVISION);

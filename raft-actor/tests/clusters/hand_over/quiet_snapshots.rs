@@ -130,19 +130,18 @@ fn state_gets_none_while_it_is_large() {
 #[test]
 fn only_a_program_with_one_build_and_without_its_own_interval_takes_them() {
     type Options = fn(HostBuilder) -> HostBuilder;
-    let cases: [(Options, u64); 7] = [
-        (|host| host.one_build_at_a_time(), 1),
-        (|host| mark_snapshot_every_as_default(host.one_build_at_a_time().snapshot_every(100_000)), 1),
-        (|host| mark_snapshot_every_as_default(host.one_build_at_a_time()).snapshot_every(100_000), 0),
-        (|host| host.one_build_at_a_time().snapshot_every(0), 0),
-        (|host| host.one_build_at_a_time().settings(Settings { snapshot_entries: 500, ..Settings::default() }), 0),
-        (|host| host.one_build_at_a_time().allow_mixed_builds(), 0),
-        (|host| host, 0),
+    let cases: [(Options, u64); 6] = [
+        (|host| mark_snapshot_every_as_default(host.snapshot_every(100_000)), 1),
+        (|host| mark_snapshot_every_as_default(host).snapshot_every(100_000), 0),
+        (|host| host.snapshot_every(0), 0),
+        (|host| host.settings(Settings { snapshot_entries: 500, ..Settings::default() }), 0),
+        (|host| host.allow_mixed_builds(), 0),
+        (|host| host, 1),
     ];
     for (number, (options, expected)) in cases.into_iter().enumerate() {
         in_virtual_time(async {
             let site = Site::new(1);
-            let node = start(options(site.plain_host(1).executable(OLD))).await;
+            let node = start(options(site.host(1, OLD))).await;
             site.clock.sleep(SETTLING).await;
             assert_eq!(count_with_payments(&site, &node, 30, 30).await, expected, "case {number}");
         });
