@@ -148,7 +148,9 @@ number_in_status() {
 # build may run. A check that could not be made is a refusal.
 saves_in_time() {
   own=$(kubectl "$@" exec "$pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status) || return 1
-  takes=$(number_in_status save_at_stop_ms)
+  # A database only syncs.
+  case $own in *'"is_on_disk":true'*) return 0 ;; esac
+  takes=$(number_in_status snapshot_ms)
   may_take=$(number_in_status stop_timeout_ms)
   if [ -z "$takes" ] || [ -z "$may_take" ]; then
     echo "$pod does not say how long its stop takes. A program that allows mixed builds needs no --together"

@@ -114,7 +114,7 @@ fn latest_is_up_to_date_only_if_all_pods_were_replaced() {
 /// Runs the script with `--together`, where the old pods need this long to store their state. The `next` round begins with these commands.
 /// Returns whether it has succeeded, and what it has done to the pods.
 fn run_together(save_ms: &str, pods: Pods, next: &str) -> (bool, String) {
-    let status = format!(r#"{{"builds":{{"save_at_stop_ms":{save_ms},"stop_timeout_ms":8500}}}}"#);
+    let status = format!(r#"{{"builds":{{"snapshot_ms":{save_ms},"stop_timeout_ms":8500}}}}"#);
     let prelude = format!("set -- --together; OLD_STATUS='{status}' UPGRADE_TIMEOUT_SECONDS=60; sleep() {{ {next}; }}");
     let output = run_script(pods, &prelude);
     (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
