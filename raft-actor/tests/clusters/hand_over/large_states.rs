@@ -40,7 +40,7 @@ async fn large_group(site: &Site) -> Vec<RaftHandle<Till>> {
 }
 
 fn builds_of(node: &RaftHandle<Till>) -> raft_actor::handle::BuildStatus {
-    node.status().builds.clone().expect("a build is in charge")
+    *node.status().builds.clone().expect("a build is in charge")
 }
 
 /// Replaces the nodes one by one, the leader last, and gives each time to settle.
