@@ -148,9 +148,13 @@ number_in_status() {
 # build may run. A check that could not be made is a refusal.
 saves_in_time() {
   own=$(kubectl "$@" exec "$pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status) || return 1
-  # A database only syncs.
-  case $own in *'"is_on_disk":true'*) return 0 ;; esac
-  takes=$(number_in_status snapshot_ms)
+  case $own in
+    # A host of several groups names their sum.
+    *'"save_at_stop_ms":'*) takes=$(number_in_status save_at_stop_ms) ;;
+    # A database only syncs.
+    *'"is_on_disk":true'*) takes=0 ;;
+    *) takes=$(number_in_status snapshot_ms) ;;
+  esac
   may_take=$(number_in_status stop_timeout_ms)
   if [ -z "$takes" ] || [ -z "$may_take" ]; then
     echo "$pod does not say how long its stop takes. A program that allows mixed builds needs no --together"

@@ -125,6 +125,7 @@ fn existing_group_with_an_outbox_gets_a_history_without_a_push() {
             let site = Site::new();
             let host = || {
                 single_host(&site.network)
+                    .allow_mixed_builds()
                     .disk(site.disks[0].process())
                     .data_dir("/data")
                     .log_segment_bytes(64 << 10)
@@ -229,7 +230,8 @@ async fn restored_group_keeps_the_revision_of_its_backup() {
     old.write(1).await.unwrap();
     std::io::copy(&mut old.admin().backup().await.unwrap(), &mut std::fs::File::create(&file).unwrap()).unwrap();
     restore(&[BackupFile::open(&file).unwrap()], &data, &NewCluster::of(1).address("local:1").name("new")).unwrap();
-    let restored = start(single_host(&LocalNetwork::default()).cluster("new").data_dir(&data)).await;
+    let restored =
+        start(single_host(&LocalNetwork::default()).cluster("new").data_dir(&data).allow_mixed_builds()).await;
     for sum in 2..5 {
         assert_eq!(restored.write(1).await.unwrap(), sum);
     }

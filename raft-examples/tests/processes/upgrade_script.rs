@@ -111,10 +111,10 @@ fn latest_is_up_to_date_only_if_all_pods_were_replaced() {
     }
 }
 
-/// Runs the script with `--together`, where the old pods need this long to store their state. The `next` round begins with these commands.
+/// Runs the script with `--together`, where the status of the old pods has these `fields`. The `next` round begins with these commands.
 /// Returns whether it has succeeded, and what it has done to the pods.
-fn run_together(save_ms: &str, pods: Pods, next: &str) -> (bool, String) {
-    let status = format!(r#"{{"builds":{{"snapshot_ms":{save_ms},"stop_timeout_ms":8500}}}}"#);
+fn run_together(fields: &str, pods: Pods, next: &str) -> (bool, String) {
+    let status = format!(r#"{{"builds":{{{fields},"stop_timeout_ms":8500}}}}"#);
     let prelude = format!("set -- --together; OLD_STATUS='{status}' UPGRADE_TIMEOUT_SECONDS=60; sleep() {{ {next}; }}");
     let output = run_script(pods, &prelude);
     (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
@@ -122,9 +122,12 @@ fn run_together(save_ms: &str, pods: Pods, next: &str) -> (bool, String) {
 
 #[test]
 fn pods_stop_together_only_if_each_stores_its_state_in_time() {
-    assert_eq!(run_together("4250", ENTITIES, "UPDATED=3"), (true, "deleted raft-kv-0 raft-kv-1".to_owned()));
-    for save_ms in ["4251", "null"] {
-        assert_eq!(run_together(save_ms, ENTITIES, "UPDATED=3"), (false, String::new()), "{save_ms}");
+    for fields in [r#""snapshot_ms":4250"#, r#""is_on_disk":true,"snapshot_ms":60000"#, r#""save_at_stop_ms":4250"#] {
+        let expected = (true, "deleted raft-kv-0 raft-kv-1".to_owned());
+        assert_eq!(run_together(fields, ENTITIES, "UPDATED=3"), expected, "{fields}");
+    }
+    for fields in [r#""snapshot_ms":4251"#, r#""snapshot_ms":1,"save_at_stop_ms":4251"#, r#""own":null"#] {
+        assert_eq!(run_together(fields, ENTITIES, "UPDATED=3"), (false, String::new()), "{fields}");
     }
 }
 
@@ -133,6 +136,9 @@ fn old_build_starts_again_if_the_new_one_cannot_take_the_state() {
     let way_back =
         "deleted raft-kv-0 raft-kv-1\nundone --to-revision=7\ndeleted -l app=raft-kv,controller-revision-hash=new";
     let failed = Pods { status: r#"{"builds":{"has_failed_trial":true}}"#, ..ENTITIES };
-    assert_eq!(run_together("20", failed, "UPDATED=3"), (false, way_back.to_owned()));
-    assert_eq!(run_together("20", ENTITIES, "UPDATED=3 READY= RESTARTS=1"), (false, way_back.to_owned()));
+    assert_eq!(run_together(r#""snapshot_ms":20"#, failed, "UPDATED=3"), (false, way_back.to_owned()));
+    assert_eq!(
+        run_together(r#""snapshot_ms":20"#, ENTITIES, "UPDATED=3 READY= RESTARTS=1"),
+        (false, way_back.to_owned())
+    );
 }

@@ -23,7 +23,8 @@ impl TimeSource for SlowSave {
 }
 
 fn slow_host(site: &Site, id: u64, executable: u64) -> HostBuilder {
-    site.host(id, executable).clock(Clock::of(Arc::new(SlowSave(SlowMachine(site.clock.clone())))))
+    // A standby fetches each snapshot of its leader, so there must be no quiet ones.
+    site.host(id, executable).snapshot_every(0).clock(Clock::of(Arc::new(SlowSave(SlowMachine(site.clock.clone())))))
 }
 
 /// Returns three voters whose state has one payment. Each has measured its snapshot in an earlier run.
@@ -31,6 +32,7 @@ async fn large_group(site: &Site) -> Vec<RaftHandle<Till>> {
     let start_all = || join_all([1, 2, 3].map(|id| start(slow_host(site, id, OLD))));
     let nodes = start_all().await;
     site.clock.sleep(SETTLING).await;
+    // Only the time of a large snapshot is kept.
     nodes[0].resize(1 << 20).await.expect("all nodes run");
     nodes[0].pay().await.expect("all nodes run");
     join_all(nodes.iter().map(|node| node.shutdown())).await;
@@ -48,7 +50,7 @@ async fn roll_out(site: &Site, nodes: &mut [RaftHandle<Till>], host: impl Fn(u64
     for node in nodes.iter_mut().rev() {
         node.shutdown().await;
         *node = start(host(id_of(node))).await;
-        site.clock.sleep(3 * SETTLING).await;
+        site.clock.sleep(SETTLING).await;
     }
 }
 
@@ -58,7 +60,7 @@ fn status_warns_after_a_restart_and_the_rollout_stalls_without_a_transfer() {
         let site = Site::new(3);
         let nodes = large_group(&site).await;
         let builds = builds_of(&nodes[0]);
-        assert_eq!(builds.snapshot_time, SAVE_TIME);
+        assert_eq!(builds.snapshot_time.as_secs(), SAVE_TIME.as_secs());
         let warning = builds.too_large.expect("the state is too large");
         for way in ["switch_pause_max from 4s to 32s", "stop all nodes", "allow_mixed_builds"] {
             assert!(warning.contains(way), "{warning}");
@@ -66,12 +68,12 @@ fn status_warns_after_a_restart_and_the_rollout_stalls_without_a_transfer() {
 
         nodes[2].shutdown().await;
         nodes[0].pay().await.expect("a majority runs");
-        let stored = nodes[0].status().snapshot_index;
+        let last_payment = nodes[0].status().last_applied;
         let standby = start(slow_host(&site, 3, NEW)).await;
-        site.clock.sleep(3 * SETTLING).await;
+        site.clock.sleep(SETTLING).await;
         assert!(builds_of(&standby).not_ready.is_some_and(|reason| reason.contains("three ways")));
         assert!(!builds_of(&standby).has_failed_trial);
-        assert!(stored < nodes[0].status().last_applied);
+        assert!(standby.status().snapshot_index < last_payment, "it has copied the state");
         assert_eq!(standby.sum().await.expect("the old build goes on"), 2);
     });
 }

@@ -64,7 +64,7 @@ fn failed_quiet_snapshot_is_tried_again_only_after_a_command() {
     in_virtual_time(async {
         let site = Site::new(1);
         let probe = Probed::default();
-        let node = site.host(1, OLD).start(probe.clone()).await.expect("it starts");
+        let node = site.host(1, OLD).one_build_at_a_time().start(probe.clone()).await.expect("it starts");
         site.clock.sleep(SETTLING).await;
         node.write(true).await.expect("it serves");
         let before = node.status().snapshot_index;

@@ -80,7 +80,7 @@ async fn first_message_names_the_whole_value_for_a_loss_and_a_replay() {
     let raft = site.run::<without_fees::Till>(1, NEW).await;
     let (advice, builds) = refusal(&raft, BEFORE_VALUE).await;
     assert!(advice.contains("lacks `fees`"), "{advice}");
-    assert_eq!(builds.remedy(), Some(Remedy::SteerRollout));
+    assert_eq!(builds.remedy(), None, "the advice ends with the option as the program spells it");
     let both = word_after(&advice, BEFORE_VALUE);
 
     // With either name alone, the node still names both.
