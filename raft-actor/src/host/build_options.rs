@@ -290,6 +290,14 @@ mod tests {
     }
 
     #[test]
+    fn state_on_disk_declares_no_schema() {
+        let schema = OwnSchema { number: 1, is_saved_by_serde: true };
+        assert!(BuildOptions::default().check_schema(schema).is_ok());
+        let refusal = BuildOptions { is_on_disk: true, ..BuildOptions::default() }.check_schema(schema);
+        assert!(refusal.expect_err("a migration replaces the state").to_string().contains("this one is on disk"));
+    }
+
+    #[test]
     fn unreadable_executable_is_refused_with_advice_on_its_mode() {
         let asked = BuildOptions::default();
         let advice = asked.check_executable(None).expect_err("builds cannot be told apart").to_string();

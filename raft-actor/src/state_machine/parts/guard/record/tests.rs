@@ -1,6 +1,7 @@
 //! Tests the bytes of the record.
 
 use super::*;
+use crate::encoding::StateHash;
 
 #[test]
 fn record_has_its_documented_bytes() {

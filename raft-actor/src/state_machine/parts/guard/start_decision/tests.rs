@@ -152,6 +152,8 @@ fn emptied_database_applies_no_command_of_another_build() {
             (&[DATABASE, EMPTIED], DatabaseStart::TakeOver),
             (&[DATABASE, EMPTIED, NO_RECORD], DatabaseStart::TakeOver),
             (&[DATABASE, EMPTIED, NEW_BUILD], waits),
+            (&[DATABASE, EMPTIED, NEW_BUILD, IN_CHARGE], DatabaseStart::TakeOver),
+            (&[DATABASE, NEW_BUILD, STANDBY], DatabaseStart::Unguarded),
             (&[DATABASE, NEW_BUILD, |_, found| record(found).is_rebuilding = true], waits),
             (&[DATABASE, EMPTIED, inherited], DatabaseStart::AwaitSnapshot { through: at(25) }),
             (
