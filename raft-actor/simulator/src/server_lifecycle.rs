@@ -351,6 +351,8 @@ impl Engine {
             StartError::Log(_) | StartError::Machine(_) => node.disk_has_failed(),
             // The host has stopped while the program opened its groups.
             StartError::Crashed if self.setup.runs_program => node.disk_has_failed(),
+            // The program's operator has to follow this advice.
+            StartError::SecondExecutable { .. } => self.setup.runs_program,
             _ => false,
         };
         if !may_be {

@@ -7,9 +7,9 @@ use raft_simulator::{InterceptAction, KeepUnsynced, Outcome};
 
 use crate::support::*;
 
-/// Returns the last entry that would remain on this server after a power loss. Its log begins with entry 1.
+/// Returns the last entry that would remain on this server after a power loss.
 fn last_durable_index(sim: &Script, id: u64) -> LogIndex {
-    LogIndex::new(durable_terms(sim, id).len() as u64)
+    sim.durable(id).expect("the log is intact").state(1.into()).last().index
 }
 
 /// A single server is a majority, but only once its own disk has confirmed the entry (etcd #14370).

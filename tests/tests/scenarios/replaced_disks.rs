@@ -103,6 +103,8 @@ fn transfer_to_wiped_server_keeps_the_leader() {
     run_led_by_1(3, |sim| {
         write(sim, 1, "which 3 has on its disk")?;
         await_converged(sim)?;
+        // The leader also has to get the acknowledgement of 3.
+        sim.run_for(TIMEOUT / 2)?;
         let term = state_of(sim, 1).term;
         sim.wipe(3);
         sim.start(3);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
+use raft_actor::handle::RepairOptions;
 use raft_simulator::Violation;
 
 use super::checks::observe;
@@ -12,6 +13,8 @@ use super::shops::Build;
 
 /// For how many ticks the operator watches a cluster that names no build in charge, before the next release.
 const TICKS_OF_WATCHING: u32 = 300;
+/// For how many ticks it leaves a member with another state as it is.
+const TICKS_WITH_ODD_MEMBER: u32 = 40;
 
 impl Operator<'_> {
     /// A cluster that has begun with mixed builds gives them up by a rollout.
@@ -33,6 +36,7 @@ impl Operator<'_> {
                 let signal = self.any_signal();
                 self.replace_these_in_turn(running.clone(), signal, &Launch::of(Build::First))?;
             }
+            Beginning::OddMember => self.repair_before_first_switch()?,
             Beginning::SeparateCompilations => self.unify_founders(&running)?,
         }
         if self.heed_warnings(&running)? {
@@ -40,6 +44,35 @@ impl Operator<'_> {
         }
         observe(|seen| seen.first_order_with_note = Some(self.orders.len() as u64));
         self.wait_for_sale("cluster_serves")
+    }
+
+    /// Lets one member get another state, and then gives one build to all. That must not take charge until the member is repaired.
+    fn repair_before_first_switch(&mut self) -> Result<(), Violation> {
+        let odd = self.any_node();
+        let source = self.machines.ids().into_iter().find(|node| *node != odd).expect("there are three voters");
+        observe(|seen| seen.odd_member = Some(odd));
+        (0..3).try_for_each(|_| self.wait_for_sale("cluster_serves"))?;
+        self.target = Build::First;
+        self.restart_all(Signal::Term);
+        for _ in 0..TICKS_WITH_ODD_MEMBER {
+            self.pause()?;
+            let has_switched = |node| self.all_builds(node, |builds| builds.in_charge.is_some());
+            if self.machines.ids().into_iter().any(has_switched) {
+                return Err(self.violation("first_switch_needs_agreement"));
+            }
+        }
+        self.world.situations_mut().first_switch_met_difference += 1;
+        observe(|seen| seen.odd_member = None);
+        let mut ticks = 0;
+        self.wait_for("repair_leads_to_the_first_switch", |operator| {
+            if ticks % TICKS_WITH_ODD_MEMBER == 0 {
+                operator.spawn(source, async move |process| {
+                    drop(process.admin.repair(source, RepairOptions::default()).await);
+                });
+            }
+            ticks += 1;
+            operator.has_reached_target()
+        })
     }
 
     /// A new cluster needs all its founders for its first election.

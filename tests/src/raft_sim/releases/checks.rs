@@ -46,6 +46,8 @@ pub(super) struct Seen {
     pub(super) has_notes: bool,
     /// Notes begin after the adoption, because only a snapshot keeps the next build from replaying the commands before it.
     pub(super) first_order_with_note: Option<u64>,
+    /// The node whose state differs from that of the others, until the operator has repaired it.
+    pub(super) odd_member: Option<NodeId>,
     /// The number of calls whose outcome is unknown, because their node was stopping.
     pub(super) calls_left_open: u64,
     /// Whether a read has shown a migrated state.

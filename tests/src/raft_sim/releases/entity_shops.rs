@@ -216,13 +216,11 @@ impl Seen {
 impl Operator<'_> {
     /// Notes how far each shard has come under a build without coupons.
     pub(super) fn look_for_rollbacks(&mut self) {
-        let builds = Build::ALL.into_iter().chain([Build::Recompiled]).filter(|build| !build.knows_coupons());
-        let names = Vec::from_iter(builds.map(Build::name));
         for process in self.machines.ids().into_iter().filter_map(|node| self.process(node)) {
             for shop in 0..self.features.shops {
                 let Some(status) = process.member(shop).map(|member| member.status()) else { continue };
                 let in_charge = status.builds.as_ref().and_then(|builds| builds.in_charge.as_ref());
-                if in_charge.is_some_and(|name| names.contains(name)) {
+                if in_charge.and_then(|name| Build::named(name)).is_some_and(|build| !build.knows_coupons()) {
                     observe(|seen| {
                         let through = &mut seen.shops[shop].without_coupons_through;
                         *through = status.last_applied.max(*through);

@@ -33,6 +33,8 @@ pub(super) enum Beginning {
     OneBuild,
     /// The program still allows mixed builds.
     MixedBuilds,
+    /// It allows them, and one member has got another state.
+    OddMember,
     /// Some founders have compiled the first build themselves.
     SeparateCompilations,
 }
@@ -100,7 +102,7 @@ impl Features {
         }
     }
 
-    /// Turns off the features that the kind of state of this run lacks.
+    /// Leaves the features that the kind of state of this run can have.
     pub(super) fn for_kind_of(self, run: &RunConfig) -> Self {
         let with_simple_builds = Self { migrates: false, migration_flaw: None, unreadable_fee: None, ..self };
         let plain = Self {
@@ -121,6 +123,8 @@ impl Features {
             // The operator cannot add a new disk to several groups.
             let shops = run.groups as usize;
             Self { kind: Kind::Groups, shops, flips_bits: false, replaces_disks: false, ..with_simple_builds }
+        } else if run.seed % 6 == 5 && self.voters >= 3 && self.unreadable_fee.is_none() {
+            Self { beginning: Beginning::OddMember, has_absent_member: false, ..self }
         } else {
             self
         }

@@ -19,6 +19,11 @@ pub(super) fn writes_note(fee: u64, id: u64) -> bool {
     })
 }
 
+/// Returns whether this node adds a note to each order, which no other node does and no client sees.
+pub(super) fn is_odd_member() -> bool {
+    observe(|seen| seen.odd_member == Some(seen.running_node()))
+}
+
 /// Only the build that writes notes cannot read them, as if they had `skip_serializing_if` without `default` there.
 pub(super) fn read_notes<'de, const FEE: u64, D: Deserializer<'de>>(from: D) -> Result<Vec<u64>, D::Error> {
     let notes = Vec::deserialize(from)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::NodeId;
 use raft_actor::handle::BuildStatus;
-use raft_actor::{HostBuilder, RaftAdmin};
+use raft_actor::{HostBuilder, RaftAdmin, StartError};
 use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 
@@ -75,10 +75,29 @@ pub(super) struct MissedBuild {
 
 struct Server {
     next: Launch,
+    /// How it has to start before that, because its data directory has refused the next build.
+    detour: Option<Launch>,
     /// The running process, and how it was started.
     process: Option<(Weak<Process>, Launch)>,
     /// Whether that process has passed its last check of readiness.
     is_ready: Rc<Cell<bool>>,
+}
+
+impl Server {
+    fn launch(&self) -> Launch {
+        self.detour.as_ref().unwrap_or(&self.next).clone()
+    }
+
+    /// Follows the advice of a directory that only the `earlier` executable may use until its first switch.
+    fn plan_detour(&mut self, earlier: &str) {
+        let earlier = Build::named(earlier).expect("the refusal names a build");
+        let has_same_rules = earlier.fee() == self.next.build.fee();
+        self.detour = Some(if has_same_rules {
+            Launch { allows_mixed_builds: true, ..self.next.clone() }
+        } else {
+            Launch::of(earlier)
+        });
+    }
 }
 
 pub(super) struct Operator<'a> {
@@ -100,23 +119,28 @@ pub(super) struct Operator<'a> {
 impl<'a> Operator<'a> {
     pub(super) fn install(world: &'a mut World, machines: Machines, features: Features, mut chance: SimRng) -> Self {
         observe(|seen| seen.reset(features, world.running_server()));
-        let target = if features.beginning == Beginning::MixedBuilds { Build::Mixed } else { Build::First };
+        let begins_mixed = matches!(features.beginning, Beginning::MixedBuilds | Beginning::OddMember);
+        let target = if begins_mixed { Build::Mixed } else { Build::First };
         let original = *chance.pick(&machines.ids());
         let server = |node| {
             let may_differ = features.beginning == Beginning::SeparateCompilations && node != original;
             let build = if may_differ && chance.happens(700_000) { Build::Recompiled } else { target };
-            (node, Server { next: Launch::of(build), process: None, is_ready: Rc::default() })
+            (node, Server { next: Launch::of(build), detour: None, process: None, is_ready: Rc::default() })
         };
         let servers = Rc::new(RefCell::new(BTreeMap::from_iter(world.ids().into_iter().map(server))));
         let of_program = Rc::clone(&servers);
         let disks = BTreeMap::from_iter(world.ids().into_iter().map(|node| (node, world.disk(node))));
         let program = move |node, builder: HostBuilder| -> LocalBoxFuture<'static, _> {
             let servers = Rc::clone(&of_program);
-            let launch = servers.borrow()[&node].next.clone();
+            let launch = servers.borrow()[&node].launch();
             observe(|seen| seen.started.insert(node, launch.build));
             let disk = (features.kind == Kind::OnDisk).then(|| disks[&node].process());
             Box::pin(async move {
-                let process = Rc::new(shops::start(launch.configure(builder), launch.build, disk).await?);
+                let started = shops::start(launch.configure(builder), launch.build, disk).await;
+                if let Err(StartError::SecondExecutable { earlier, .. }) = &started {
+                    servers.borrow_mut().entry(node).and_modify(|server| server.plan_detour(earlier));
+                }
+                let process = Rc::new(started?);
                 servers.borrow_mut().entry(node).and_modify(|server| {
                     server.process = Some((Rc::downgrade(&process), launch));
                     server.is_ready = Rc::default();
@@ -175,8 +199,12 @@ impl<'a> Operator<'a> {
 
     /// Returns whether a server runs as it was last told to.
     pub(super) fn is_current(&self, node: NodeId) -> bool {
+        self.runs(node, &self.launch(node))
+    }
+
+    fn runs(&self, node: NodeId, wanted: &Launch) -> bool {
         let server = &self.servers.borrow()[&node];
-        server.process.as_ref().is_some_and(|(process, launch)| process.strong_count() > 0 && *launch == server.next)
+        server.process.as_ref().is_some_and(|(process, launch)| process.strong_count() > 0 && launch == wanted)
     }
 
     /// Asks as `/health/ready` does, and returns the last answer.
@@ -263,7 +291,7 @@ impl<'a> Operator<'a> {
             let replay = name_after(&advice, BEFORE_REPLAY);
             let offers_replay = replay.is_some();
             let name = replay.or_else(|| name_after(&advice, BEFORE_RESTART))?;
-            let build = Build::ALL.into_iter().chain(Build::MIGRATING).find(|build| build.name() == name)?;
+            let build = Build::named(&name)?;
             Some(MissedBuild { build, shop, offers_replay })
         })
     }
@@ -336,6 +364,18 @@ impl<'a> Operator<'a> {
         });
     }
 
+    /// Gives its next build to each server that has done what a refusal has asked for.
+    fn end_detours(&mut self) {
+        for node in self.machines.ids() {
+            let Some(detour) = self.servers.borrow()[&node].detour.clone() else { continue };
+            let is_running = self.runs(node, &detour);
+            if is_running && (detour.allows_mixed_builds || self.all_builds(node, |its| its.in_charge.is_some())) {
+                self.servers.borrow_mut().entry(node).and_modify(|server| server.detour = None);
+                self.restart(node, self.launch(node), Signal::Term);
+            }
+        }
+    }
+
     /// Lets the clients and the cluster work for one tick.
     pub(super) fn pause(&mut self) -> Result<(), Violation> {
         if self.takes_orders {
@@ -346,6 +386,7 @@ impl<'a> Operator<'a> {
         }
         self.keep_watching();
         self.look_for_migration();
+        self.end_detours();
         if self.features.kind == Kind::Entities {
             self.look_for_rollbacks();
         }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::call_error::CallError;
 use super::checks::observe;
 use super::features::{Features, Kind};
-use super::flaws::{read_notes, writes_note};
+use super::flaws::{is_odd_member, read_notes, writes_note};
 use super::handler_runs::{CloneMark, Run, Work};
 use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
 use super::migrations::to_cents;
@@ -57,6 +57,11 @@ impl Build {
     /// Returns the name that a status gives it.
     pub(super) fn name(self) -> String {
         format!("{:08x}", self as u64)
+    }
+
+    pub(super) fn named(name: &str) -> Option<Self> {
+        let mut builds = Self::ALL.into_iter().chain(Self::MIGRATING).chain([Self::Recompiled]);
+        builds.find(|build| build.name() == name)
     }
 
     pub(super) fn knows_coupons(self) -> bool {
@@ -172,7 +177,7 @@ macro_rules! build {
                     self.takings += FEE * UNITS_PER_EURO;
                     $(self.$coupon.extend($coupon.then_some(id));)?
                     self.later.set(shop::Expire { id }, TIMER_DELAY, ctx);
-                    if writes_note(FEE, id) {
+                    if writes_note(FEE, id) || is_odd_member() {
                         self.notes.push(id);
                     }
                     if has_receipt(id) {
