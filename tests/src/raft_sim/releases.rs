@@ -20,6 +20,7 @@ mod operator;
 mod process;
 mod shops;
 mod situations;
+mod turns;
 mod watchers;
 
 use raft_actor::consensus::Settings;

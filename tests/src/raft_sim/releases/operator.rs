@@ -406,7 +406,8 @@ impl<'a> Operator<'a> {
             self.spawn(asked, async move |process| change.request(&process.host, process.entities.as_ref()).await);
         }
         // The next step of the operator then meets calls that are under way.
-        self.world.run_for(TICK - Duration::from_millis(1))?;
+        let time = TICK - Duration::from_millis(1);
+        if self.features.shops > 1 { self.watch_pauses(time) } else { self.world.run_for(time) }?;
         if self.takes_orders && self.chance.happens(300_000) {
             self.send_order();
         }
