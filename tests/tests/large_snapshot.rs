@@ -117,7 +117,9 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     hosts.settings = Settings { election_timeout_ms_min: 2_000, heartbeat_ms: 100, ..Settings::default() };
     hosts.options.reconnect_delay_max = Duration::from_millis(20);
     let mesh = ProxyMesh::between(&mut hosts.ports, 3);
-    let start = |host: HostBuilder| host.log_segment_bytes(1 << 20).log_tail(0).start(LargeState::default());
+    let start = |host: HostBuilder| {
+        host.log_segment_bytes(1 << 20).log_tail(0).snapshot_every(1_000_000).start(LargeState::default())
+    };
     let mut hosts = hosts.found(start).await;
     let leader = hosts.leader().await;
     let behind = leader % 3 + 1;

@@ -267,7 +267,9 @@ async fn check_keys(diary: &RaftHandle<Diary>, lines: &[Line]) {
 }
 
 async fn check_tally(host: &RaftHost) {
-    let tally = host.open_group(TALLY, Tally { sum: 0, can_save: true }, options()).await.expect("it opens");
+    // A program with a handwritten `Snapshot` has to ask for snapshots.
+    let options = options().snapshot_every(1_000);
+    let tally = host.open_group(TALLY, Tally { sum: 0, can_save: true }, options).await.expect("it opens");
     let tally = tally.with_timeout(WAIT_MAX);
     let erased = tally.write_once("before", 1, 1).await;
     assert!(matches!(erased, Err(WriteError::SessionExpired { .. })), "the purge erases this response: {erased:?}");
