@@ -23,6 +23,9 @@ use super::operator::{Launch, Operator, Signal};
 use super::process::{Client, Process};
 use super::shops::{Build, TIMER_DELAY};
 
+/// An entry of a shard holds many calls, and each of them gets an index of its own.
+const INDEXES_PER_ENTRY: u64 = 256;
+
 fn running_build() -> Build {
     observe(|seen| seen.running_build())
 }
@@ -74,7 +77,10 @@ impl Update<Buy> for Shop {
         self.later.set(Expire(id), TIMER_DELAY, ctx);
         let coupon = running_build().knows_coupons().then_some(id);
         let journal = key_in(observe(|seen| seen.features.shop_of(id)) + 1);
-        ctx.send::<Journal>(journal, Enter { sale, sent_at: ctx.index(), coupon });
+        ctx.send::<Journal>(
+            journal,
+            Enter { sale, sent_at: LogIndex::new(ctx.index().get() / INDEXES_PER_ENTRY), coupon },
+        );
         sale
     }
 }
