@@ -122,7 +122,8 @@ fn await_line(cluster: &ProcessCluster, at: usize, part: &str) -> String {
 }
 
 fn keep_the_past(test: &'static str, group: u64) {
-    let mut cluster = founders(test, 1).started();
+    let cluster = ProcessCluster::new(Program::test(test), kv::STEADY_TIMEOUT_MS / 3);
+    let mut cluster = cluster.with_founders(1, "--allow-mixed-builds").started();
     let node = cluster.clients[0].clone();
     assert_eq!(pay(&node, 100), "100");
     cluster.terminate(0);
