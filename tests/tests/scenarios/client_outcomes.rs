@@ -126,7 +126,8 @@ fn restarted_leader_never_claims_not_appended() {
 /// Makes server 2 forward a write to server 1, which applies it. The answer is lost, and the network holds a copy of
 /// the write.
 fn forward_write_without_reply(sim: &mut Script) -> Result<ScriptRequestId, Violation> {
-    elect_and_converge(sim, 1)?;
+    elect(sim, 1)?;
+    await_first_switch(sim)?;
     sim.intercept(|sent| match sent.body {
         Body::Forward(_) => InterceptAction::Copied,
         Body::ForwardReply(_) => InterceptAction::Lost,

@@ -67,7 +67,7 @@ fn recovery_waits_for_server_shutting_down() {
 #[test]
 fn disk_full_mid_record_loses_only_that_record() {
     run_script(1, |sim| {
-        sim.await_leader()?;
+        await_first_switch(sim)?;
         await_converged(sim)?;
         write(sim, 1, "before")?;
         let on_disk = sim.durable(1).expect("the log is intact").state(1.into()).last();

@@ -198,6 +198,9 @@ async fn backup_needs_no_space_on_the_disk() {
     let builder = RaftHost::builder().node(1).disk(disk.process()).data_dir("/data").log_segment_bytes(SEGMENT);
     let builder = builder.transport(LocalNetwork::default().transport(1)).peers([(1, "local:1")]).found_if_empty();
     let raft = builder.start(TextMachine::default()).await.expect("it starts");
+    // The snapshot after the first switch is not later than this one.
+    raft.write(Edit::Clear).await.expect("there is space");
+    let covered = raft.admin().snapshot().await.expect("there is space");
     raft.write(Edit::Set("x".repeat(500_000))).await.expect("there is space");
     disk.set_quota(Some(0));
     let refused = raft.admin().snapshot().await.expect_err("the disk is full");
@@ -210,7 +213,7 @@ async fn backup_needs_no_space_on_the_disk() {
     let mut bytes = Vec::new();
     backup.read_to_end(&mut bytes).expect("it is readable");
     assert!(bytes.len() > 500_000 && bytes.len() as u64 == backup.info().size_bytes);
-    assert_eq!(raft.status().snapshot_index.get(), 0, "the log is kept");
+    assert_eq!(raft.status().snapshot_index, covered, "the log is kept");
     raft.shutdown().await;
 }
 
