@@ -3,7 +3,6 @@
 use std::fs;
 use std::time::Duration;
 
-use raft_actor::internal::Remedy;
 use raft_actor::prelude::*;
 use raft_actor::{HostBuilder, ReadError, WriteError};
 
