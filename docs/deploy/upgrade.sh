@@ -6,7 +6,7 @@
 # may_delete. It waits while the new build has a halted member; see new_build_works. It can be interrupted and run again.
 #
 # With --together as its first argument, it replaces all pods at once, for a state that is too large to move within a pause. The service is
-# down meanwhile; see restart_together.
+# down meanwhile; see restart_together. Only the run that has stopped the pods starts the old build again if the new one is stuck.
 #
 #   RAFTCTL_OPTIONS            options for raftctl inside the pods, if their variable RAFT_SECRET_FILE is not enough
 #   UPGRADE_SKIP_CAN_STOP=1    leaves the decision to the budget alone
@@ -167,22 +167,43 @@ saves_in_time() {
   fi
 }
 
-# Succeeds if the up-to-date pods cannot take the state over: one of them says so, or each of them has crashed and none is ready.
+# Succeeds if the node in the pod $1 says that its build cannot take the state over, or that only the old build has all results.
+is_stuck() {
+  stuck_pod=$1
+  shift
+  kubectl "$@" exec "$stuck_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null |
+    grep -Eq '"has_failed_trial":true|"not_ready":"[^"]*--accept-replay'
+}
+
+# Succeeds if all pods are up to date and stuck. While one is not, it may still take charge, and migrate the state for good.
 new_build_fails() {
-  restarts=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.containerStatuses[?(@.name=="raft-kv")].restartCount}{"\n"}{end}') || return 1
-  [ "${ready:-0}" != 0 ] || [ "$(echo "$restarts" | grep -c ' [1-9]')" != "$replicas" ] || return 0
-  for new_pod in $(echo "$restarts" | sed 's/ .*//'); do
-    if kubectl "$@" exec "$new_pod" -c raft-kv -- raftctl $RAFTCTL_OPTIONS --json status 2>/dev/null | grep '"has_failed_trial":true' >&2; then
-      return 0
-    fi
+  [ "${updated:-0}" = "$replicas" ] || return 1
+  new_pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{.items[*].metadata.name}') || return 1
+  for new_pod in $new_pods; do
+    is_stuck "$new_pod" "$@" || return 1
   done
-  return 1
+  [ -n "$new_pods" ]
+}
+
+# Ends the script if each pod has crashed and none is ready. Only their logs can say whether the new build has taken charge before.
+fail_after_crashes() {
+  restarts=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{range .items[*]}{.metadata.name} {.status.containerStatuses[?(@.name=="raft-kv")].restartCount}{"\n"}{end}') || return 0
+  if [ "${ready:-0}" = 0 ] && [ "$(echo "$restarts" | grep -c ' [1-9]')" = "$replicas" ]; then
+    echo "all new pods crash; see kubectl logs. If they crash at their start, take the way back above, and delete the pods" >&2
+    exit 1
+  fi
 }
 
 # Stops all outdated pods at once. Each node stores its state, and the new build continues from the state on its own disk.
 restart_together() {
   old_pods=$(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash!=$revision" -o jsonpath='{.items[*].metadata.name}')
   [ -n "$old_pods" ] || return 0
+  for new_pod in $(kubectl "$@" get pods -l "app=raft-kv,controller-revision-hash=$revision" -o jsonpath='{.items[*].metadata.name}'); do
+    if is_stuck "$new_pod" "$@"; then
+      echo "no pod was stopped, because the new build cannot take the state over; see raftctl status in $new_pod" >&2
+      exit 1
+    fi
+  done
   for pod in $old_pods; do
     saves_in_time "$@" >&2 || { echo "no pod was stopped" >&2 && exit 1; }
     case $own in *'"is_standby":true'*) ;; *) serving_pod=$pod ;; esac
@@ -219,8 +240,9 @@ END
   kubectl "$@" get poddisruptionbudget raft-kv >/dev/null
   if [ "$generation" = "$observed" ]; then
     updated_before=${updated_before:-${updated:-0}}
-    if [ -n "$way_back" ] && new_build_fails "$@"; then
-      go_back "$@"
+    if [ -n "$way_back" ]; then
+      if new_build_fails "$@"; then go_back "$@"; fi
+      fail_after_crashes "$@"
     fi
     if [ "${updated:-0}" = "$replicas" ] && [ "${ready:-0}" = "$replicas" ]; then
       finish

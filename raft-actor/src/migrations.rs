@@ -10,8 +10,8 @@
 //! | a handwritten `StateMachine` | [`schema!`] in its `HOOKS` |
 //!
 //! # Special cases
-//! - A schema needs [`one_build_at_a_time`](crate::HostBuilder::one_build_at_a_time), and a state that serde saves. Otherwise the node
-//!   does not start. A [`LocalCluster`](crate::LocalCluster) needs no such call. Entities and nested actors have no schema.
+//! - A schema needs a state in memory that serde saves, or the node does not start. A migration takes effect only at a switch, so not
+//!   with [mixed builds](crate::HostBuilder::allow_mixed_builds). Entities and nested actors have no schema.
 //! - The old type implements `Deserialize` and `Send`. It also needs `Serialize` if a part of it has `flatten`, `tag`, `untagged` or
 //!   `skip_deserializing`, because only saving it again shows whether it has read all values. `IgnoredAny` does not read a value.
 //! - Each snapshot that a standby receives is migrated two to eight times. The pause of the switch includes these runs.

@@ -382,9 +382,9 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
     /// | situation | what `dev` does |
     /// |---|---|
     /// | a rule has changed, and the last run ended with Ctrl-C | It keeps the results of past commands, so the change acts only on later commands |
-    /// | a rule has changed, and the last run was killed, or the same edit renames a field | It applies the log by the new rule, with a warning. A node in production would [refuse that](raft_actor::manual::operate::recovery) |
+    /// | a rule has changed, and the last run was killed | It applies the log by the new rule, with a warning. A node in production would [refuse that](raft_actor::manual::operate::recovery) |
     /// | the nodes have different states after the edit | It gives all of them the state of the node that has kept the most results. The others write their states into backup files |
-    /// | a field was renamed or moved, and the log cannot rebuild its values | It names the field, and serves nothing. [Keep the field's stored name](raft_actor::manual::guide::compatibility), or run `dev` once with the `--accept-replay` value that it prints, which **deletes that field's values** and keeps the rest |
+    /// | a field with values was renamed, moved or removed | It names the field, and serves nothing. [Keep the field's stored name](raft_actor::manual::guide::compatibility), or run `dev` once with the `--accept-replay` value that it prints, which **deletes that field's values** and keeps the rest |
     /// | the new build cannot load the data | It says why, and leaves the files. Undo the edit, or run `dev --fresh`, which **deletes the data** |
     ///
     /// # The output of the command `log`

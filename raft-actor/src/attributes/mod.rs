@@ -42,7 +42,7 @@
 //! | `struct Add(String)` | `#[handler(tuple)]` |
 //! | an `Option` field that was added later | `#[serde(default, rename = "its_name")]` on the parameter |
 //! | any other type, or one that you want to keep | `#[handler(message)]` |
-//! | timers or a **feed that the lists omit** | a higher `version`, and `#[since(VERSION)]` on the field. Otherwise old members stop at its alarms, or keep the events that new ones purge |
+//! | timers or a **feed that the lists omit** | with mixed builds, a higher `version`, and `#[since(VERSION)]` on the field. Otherwise old members stop at its alarms, or keep the events that new ones purge |
 //! | an outbox that the list omits | `#[unmanaged]` |
 //! | `timers { b, a }`, and a log from version 0.1.1 | the fields in that order |
 //! | members whose states may differ, or clones that share data | `supervised = false` |
@@ -63,7 +63,7 @@
 //!
 //! | case | what happens |
 //! |---|---|
-//! | A member panics although the leader has not, as the old build does while a correction rolls out | That member serves nothing, but votes and stores the log. The cluster serves while a majority runs and one voter can apply the log |
+//! | A member panics although the leader has not, as an old one does among mixed builds | That member serves nothing, but votes and stores the log. The cluster serves while a majority runs and one voter can apply the log |
 //! | A call with an idempotency key panics, and was sent twice, for example because a follower had no answer within half an election timeout | The call gets `Unknown`. The key stays unused, so the other copy could still succeed |
 //! | A handler panics while it holds a lock outside the state, such as a `static` `Mutex` | The lock is poisoned on that leader, so each call that unwraps it there fails too, and the log says so. Restart that node. To avoid this, lock with `unwrap_or_else(PoisonError::into_inner)` |
 //! | The `Serialize` or `Deserialize` of a result panics | Only that call fails. It gets `Panicked` if the rehearsal has met the panic. Otherwise the command is applied, and its caller gets an error with `maybe_applied()` |

@@ -49,15 +49,18 @@ impl Obstacle {
         }
     }
 
-    fn advice(self, common: &CommonBuild) -> String {
+    fn advice(self, common: &CommonBuild, member: &Member<'_>) -> String {
         let executable = common.describe();
+        // Only a build that asks for one build at a time refuses its successor.
+        let is_wanted = member.report.is_some_and(|report| report.is_wanted);
         match self {
             Self::Silent => format!("start it with {executable}, or remove it"),
-            Self::OtherBuild => format!(
-                "restart it with a copy of {executable}, which must have the same rules. That first start needs the option allow_mixed_builds"
+            Self::OtherBuild if is_wanted => format!(
+                "restart it with a copy of {executable}, which must have the same rules. Give it the option allow_mixed_builds for that \
+                 one start"
             ),
-            Self::AllowsMixedBuilds => "restart it without that option, or give the option to all nodes".to_owned(),
-            Self::HoldsSwitch => "restart it without that option".to_owned(),
+            Self::OtherBuild => format!("restart it with a copy of {executable}"),
+            Self::AllowsMixedBuilds | Self::HoldsSwitch => "restart it without that option".to_owned(),
         }
     }
 }
@@ -107,9 +110,9 @@ pub(crate) fn describe_missing_charge(group: &Group<'_>, waits_for: Option<&str>
     let mut steps = Vec::new();
     if let Some(common) = CommonBuild::among(&builds) {
         let obstacles =
-            group.members.iter().filter_map(|member| Some((member.id, Obstacle::of(member, &common.release)?)));
-        for (id, obstacle) in obstacles.take(ADVISED_MAX) {
-            steps.push(format!("Node {id} {}: {}", obstacle.cause(), obstacle.advice(&common)));
+            group.members.iter().filter_map(|member| Some((member, Obstacle::of(member, &common.release)?)));
+        for (member, obstacle) in obstacles.take(ADVISED_MAX) {
+            steps.push(format!("Node {} {}: {}", member.id, obstacle.cause(), obstacle.advice(&common, member)));
         }
     }
     if steps.is_empty() {

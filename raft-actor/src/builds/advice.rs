@@ -23,6 +23,17 @@ pub(crate) fn whole_value<'a>(name: &'a str, others: impl IntoIterator<Item = &'
     names.join(",")
 }
 
+/// Returns whether this value of `accept_replay` lets a state that has `reached` an entry run the commands of the build with this `name`.
+///
+/// `NAME@ENTRY` accepts only the commands after that entry. No standby can copy the database that has come furthest. Without the entry,
+/// another one would run more commands as soon as the operator stops that node to give it the option.
+pub(crate) fn is_replay_accepted(value: Option<&str>, name: &str, reached: LogIndex) -> bool {
+    value.unwrap_or_default().split(',').any(|accepted| match accepted.split_once('@') {
+        Some((build, entry)) => build == name && entry.parse().is_ok_and(|entry: u64| entry <= reached.get()),
+        None => accepted == name,
+    })
+}
+
 fn runs_build_in_charge(group: &Group<'_>, id: NodeId) -> bool {
     matches!(group.report_of(id), Some(report) if !group.charge.excludes(report.build.executable))
 }
@@ -30,7 +41,9 @@ fn runs_build_in_charge(group: &Group<'_>, id: NodeId) -> bool {
 /// Names the ways on if entries follow the `newest` stored state. `standbys`: those that could run their commands.
 pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[&StandbyReport]) -> Plan {
     let name = group.charge.name();
-    let value = whole_value(&name, standbys.iter().filter_map(|standby| standby.accept_value.as_deref()));
+    let is_on_disk = standbys.iter().any(|standby| standby.is_on_disk);
+    let replay = if is_on_disk { format!("{name}@{newest}") } else { name.clone() };
+    let value = whole_value(&replay, standbys.iter().filter_map(|standby| standby.accept_value.as_deref()));
     let loss = match standbys.iter().find_map(|standby| standby.dropped.as_ref()) {
         Some(fields) => format!(
             " The new build also lacks {fields}, and the option below deletes the stored values for good. If a field was only moved or \
@@ -73,7 +86,7 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
         None => String::new(),
     };
     if group.standbys().all(|(id, _)| runs_build_in_charge(group, id)) && newest < group.charge.since {
-        let safe_way = if standbys.iter().any(|standby| standby.is_on_disk) {
+        let safe_way = if is_on_disk {
             "Start the earlier build on one node that has its data, and replace it when it is a standby. Or let"
         } else {
             "Restore a backup, or let"

@@ -34,7 +34,7 @@ mod tests;
 mod unverified;
 
 pub(crate) use adoption::{Founders, describe_missing_charge};
-pub(crate) use advice::whole_value;
+pub(crate) use advice::{is_replay_accepted, whole_value};
 pub(crate) use charge::{BuildId, Charge, EntryKind, Release, Switch, name_of};
 pub(crate) use migration::{MigrationCheck, MigrationFailure};
 pub(crate) use plan::{Group, Member, Plan};

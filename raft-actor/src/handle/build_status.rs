@@ -15,7 +15,7 @@ use crate::remedy::Remedy;
 pub struct BuildStatus {
     /// The build of this node.
     pub own: String,
-    /// The build that runs the commands. `None` until all members have asked for one build at a time.
+    /// The build that runs the commands. `None` until all members run one executable, and are known to agree.
     pub in_charge: Option<String>,
     /// Whether this node runs no commands, and passes all requests on to the leader.
     pub is_standby: bool,

@@ -117,8 +117,14 @@ impl<'a> Opening<'a> {
         if self.opened.machine.state().schema().number == 0 {
             return Ok(self);
         }
-        let node = self.home().node;
-        let (opening, is_saved) = self.work(move |opened| opened.migrate_restored_state(node)).await?;
+        let (node, directory) = (self.home().node, self.home().directory);
+        let executable = self.protected_executable();
+        let migrate = move |opened: &mut OpenedGroup| {
+            opened.migrate_restored_state(node, &|snapshots| {
+                refuse_second_executable(&RecordFile::open(snapshots, directory)?, executable)
+            })
+        };
+        let (opening, is_saved) = self.work(migrate).await?;
         if is_saved { opening.read_log_again().await } else { Ok(opening) }
     }
 
@@ -160,6 +166,11 @@ impl<'a> Opening<'a> {
 
     fn home(&self) -> &'a StorageLocation {
         &self.host.shared.home
+    }
+
+    /// Returns the executable, unless it may follow another one before the first switch.
+    fn protected_executable(&self) -> Option<u64> {
+        if self.config.builds.is_wanted() && !self.config.accepts_any_replay { Some(self.executable()) } else { None }
     }
 
     fn executable(&self) -> u64 {
@@ -218,16 +229,12 @@ impl LoadedGroup<'_> {
         }
         let group = self.opening.group;
         let actors = self.opening.traits.actors.clone();
-        let config = &self.opening.config;
-        let is_unprotected =
-            config.builds.is_wanted() && !config.accepts_any_replay && self.progress.sessions.charge.release.is_none();
-        let executable = self.opening.executable();
+        let executable =
+            self.opening.protected_executable().filter(|_| self.progress.sessions.charge.release.is_none());
         let mut past = self.past;
         let open = move |opened: &mut OpenedGroup| {
             let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);
-            if is_unprotected && let Some(earlier) = record.summary().other_build_before_switch(executable) {
-                return Err(StartError::SecondExecutable { earlier: earlier.to_string() });
-            }
+            refuse_second_executable(record, executable)?;
             past.notes = home.apply_notes(group, opened.recovered.log.last());
             actors.iter().for_each(|actors| record.note_actors(actors));
             if let Some(snapshot) = opened.snapshots.newest()
@@ -259,6 +266,14 @@ impl LoadedGroup<'_> {
             Ok::<_, StartError>(handle)
         };
         Ok(host.run_on_host(run).await??)
+    }
+}
+
+/// Fails if another build than this `executable` waits for the first switch in this data directory.
+fn refuse_second_executable(record: &RecordFile, executable: Option<u64>) -> Result<(), StartError> {
+    match executable.and_then(|own| record.summary().other_build_before_switch(own)) {
+        Some(earlier) => Err(StartError::SecondExecutable { earlier: earlier.to_string() }),
+        None => Ok(()),
     }
 }
 

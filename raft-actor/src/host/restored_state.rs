@@ -10,11 +10,17 @@ use raft_actor_core::{LogPosition, NodeId, SnapshotMeta};
 
 use super::StartError;
 use super::reconcile_group::OpenedGroup;
+use crate::state_machine::snapshots::SnapshotStore;
 use crate::state_machine::{SnapshotError, load_sessions};
 
 impl OpenedGroup {
-    /// Returns whether it has saved a migrated state. If so, [recover](super::reconcile_group::recover) the log again.
-    pub(super) fn migrate_restored_state(&mut self, node: NodeId) -> Result<bool, StartError> {
+    /// Returns whether it has saved a migrated state. If so, [recover](super::reconcile_group::recover) the log again. `allow` can refuse the
+    /// migration before any file changes.
+    pub(super) fn migrate_restored_state(
+        &mut self,
+        node: NodeId,
+        allow: &dyn Fn(&SnapshotStore) -> Result<(), StartError>,
+    ) -> Result<bool, StartError> {
         let Some(snapshot) = self.snapshots.newest() else { return Ok(false) };
         let is_alone = snapshot.meta().configuration.members().into_iter().eq([node]);
         let has_all_entries = self.recovered.log.last() == snapshot.meta().position && !self.recovered.is_damaged();
@@ -29,6 +35,7 @@ impl OpenedGroup {
         if sessions.charge.release.is_some() || stored == own.number {
             return Ok(false);
         }
+        allow(&self.snapshots)?;
         let mut body = snapshot.body();
         load_sessions(&mut body)?;
         self.machine.load_any_schema(&mut body).map_err(|why| unusable(io::Error::other(why)))?;

@@ -170,6 +170,7 @@ impl StateChecks {
     /// This member has loaded a snapshot, so the checks before its end are about another state.
     pub(in crate::node) fn on_state_replaced(&mut self, index: LogIndex) {
         self.last_index = self.last_index.max(index);
+        self.own.iter().for_each(|own| own.set_outvoted(false));
     }
 
     /// Returns this member's answer to the question with this id. The digests of single commands go ahead of it.
@@ -302,6 +303,11 @@ impl StateChecks {
                 if result.agree {
                     own.note_unanimous(check.index);
                 }
+            }
+            if !result.majority.is_empty()
+                && let Some(own) = &self.own
+            {
+                own.set_outvoted(result.diverged.contains(&cx.node()));
             }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));

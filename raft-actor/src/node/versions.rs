@@ -448,7 +448,9 @@ impl CommandVersions {
         if self.founding != Founding::Over {
             self.follow_founding(log_time.has_commands(), &Vec::from_iter(others()));
         }
-        match self.next(others()) {
+        let present = self.in_use.highest(self.appended);
+        let is_held = |next: &Versions| next.commands > present.commands && cx.condition.builds.holds_migrations;
+        match self.next(others()).filter(|next| !is_held(next)) {
             Some(version) => self.propose(cx, version),
             None => {
                 self.report_held_migration(others());

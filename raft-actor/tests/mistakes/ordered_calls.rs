@@ -127,7 +127,7 @@ async fn first_call_raises_the_revision_of_an_existing_group() {
     let old = start(builder(1).data_dir(data.path()).commands_version_max(0)).await;
     old.node(1).with_timeout(PATIENCE).call(Say("0".into())).await.unwrap();
     old.shutdown().await;
-    let cluster = start(builder(1).data_dir(data.path())).await;
+    let cluster = start(builder(1).data_dir(data.path()).allow_mixed_builds()).await;
     let raft = cluster.node(1).with_timeout(PATIENCE);
     assert_eq!((raft.call(Say("1".into())).await.unwrap(), raft.status().revision), (2, 0));
     raft.addr().do_send(Call(Say("2".into())));

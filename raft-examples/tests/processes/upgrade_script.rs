@@ -135,10 +135,14 @@ fn pods_stop_together_only_if_each_stores_its_state_in_time() {
 fn old_build_starts_again_if_the_new_one_cannot_take_the_state() {
     let way_back =
         "deleted raft-kv-0 raft-kv-1\nundone --to-revision=7\ndeleted -l app=raft-kv,controller-revision-hash=new";
-    let failed = Pods { status: r#"{"builds":{"has_failed_trial":true}}"#, ..ENTITIES };
-    assert_eq!(run_together(r#""snapshot_ms":20"#, failed, "UPDATED=3"), (false, way_back.to_owned()));
-    assert_eq!(
-        run_together(r#""snapshot_ms":20"#, ENTITIES, "UPDATED=3 READY= RESTARTS=1"),
-        (false, way_back.to_owned())
-    );
+    let fits = r#""snapshot_ms":20"#;
+    for stuck in
+        [r#"{"has_failed_trial":true}"#, r#"{"not_ready":"start it on all nodes with --accept-replay 0000000a"}"#]
+    {
+        let next = format!("UPDATED=3 READY= STATUS='{stuck}'");
+        assert_eq!(run_together(fits, ENTITIES, &next), (false, way_back.to_owned()));
+        assert_eq!(run_together(fits, Pods { status: stuck, ..ENTITIES }, "UPDATED=3"), (false, String::new()));
+    }
+    let crashes = run_together(fits, ENTITIES, "UPDATED=3 READY= RESTARTS=1");
+    assert_eq!(crashes, (false, "deleted raft-kv-0 raft-kv-1".to_owned()), "the switch may have happened");
 }

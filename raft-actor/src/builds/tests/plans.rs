@@ -167,6 +167,14 @@ fn only_the_latest_database_replays() {
 }
 
 #[test]
+fn replay_of_a_database_is_accepted_only_from_the_named_entry_on() {
+    assert_waits(plan(&[database(NEW, 5), database(NEW, 7), database(NEW, 6)]), "accept_replay set to 0000000a@7;");
+    let accepts = |value, reached| crate::builds::is_replay_accepted(Some(value), "0000000a", at(reached));
+    assert!(accepts("x,0000000a@7", 7) && accepts("0000000a", 1));
+    assert!(!accepts("0000000a@7", 6) && !accepts("0000000b@7", 7) && !accepts("0000000a@", 7));
+}
+
+#[test]
 fn build_in_charge_without_a_state_names_the_way_to_one() {
     let switched = Switch::to(release(NEW)).charge_at(at(8));
     let plan = |reports: &[Report]| plan_in(&group(&switched, reports));

@@ -27,14 +27,14 @@ use super::status::StatusPublisher;
 use super::time::log_time::LogTime;
 use crate::builds::{
     BuildId, Charge, Duty, Group, LeaderReport, LoadOutcome, MigrationCheck, Report, StandbyProgress, StandbyReport,
-    TrialRules, name_of,
+    TrialRules, is_replay_accepted, name_of,
 };
 use crate::envelope::Carried;
 use crate::executable::PeerExecutables;
 use crate::handle::{BuildStatus, StopReason};
 use crate::remedy::Remedy;
 use crate::state_machine::SharedSessions;
-use crate::state_machine::guard::{RecentDigests, is_accepted};
+use crate::state_machine::guard::RecentDigests;
 use crate::state_machine::snapshots::SnapshotStore;
 
 mod adopting;
@@ -122,11 +122,12 @@ impl BuildSetup {
         self.trial.awaited_value(progress).or(self.accepts_replay_of.as_deref()).map(str::to_owned)
     }
 
-    /// Returns whether the operator lets this member run the commands of the build in charge.
-    fn accepts_replay(&self) -> bool {
+    /// Returns whether the operator lets this member run the commands of the build in charge. Its state has `reached` this entry.
+    fn accepts_replay(&self, reached: LogIndex) -> bool {
         let Some(release) = &self.charge.release else { return false };
         let is_other_build = !release.contains(self.own.executable);
-        (self.accepts_any_replay && is_other_build) || is_accepted(self.accepts_replay_of.as_deref(), &release.name())
+        (self.accepts_any_replay && is_other_build)
+            || is_replay_accepted(self.accepts_replay_of.as_deref(), &release.name(), reached)
     }
 }
 
@@ -226,6 +227,7 @@ impl Builds {
     /// Returns this member's report, without what it decides in this turn.
     fn plain_report(&self, cx: &PartContext<'_>) -> Report {
         let setup = &self.setup;
+        let may_offer_snapshot = cx.service().may_offer_snapshot() && !self.withholds_state(cx);
         Report {
             build: setup.own.clone(),
             is_wanted: setup.is_wanted,
@@ -235,12 +237,18 @@ impl Builds {
             needs_leader: !cx.is_leader()
                 && (cx.raft.is_damaged() || !cx.raft.has_suffrage() || cx.raft.role() == Role::Learner),
             charge: setup.charge.clone(),
-            snapshot: if cx.service().may_offer_snapshot() { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
+            snapshot: if may_offer_snapshot { fetching::snapshot_end(cx) } else { LogIndex::ZERO },
             save_time: self.store.save_time(),
             unverified: unverified::to_report(cx, &self.store),
             duty: self.duty(cx),
             leader: None,
         }
+    }
+
+    /// An outvoted member of a program that is not strict keeps serving, but a rollout must not give its state to all others.
+    fn withholds_state(&self, cx: &PartContext<'_>) -> bool {
+        let is_rolling_out = !cx.condition.builds.standbys.is_empty() && !cx.service().is_standby();
+        is_rolling_out && self.digests.as_ref().is_some_and(|digests| digests.is_outvoted())
     }
 
     fn duty(&self, cx: &PartContext<'_>) -> Duty {
@@ -251,7 +259,7 @@ impl Builds {
                 wants: LogIndex::ZERO,
                 trial: setup.trial.judge(progress, self.fetching.trial_time()),
                 is_left_behind: progress.is_left_behind,
-                accepts_replay: setup.accepts_replay() && progress.unverified.is_none(),
+                accepts_replay: setup.accepts_replay(progress.reached) && progress.unverified.is_none(),
                 // Its diverged snapshot would stay, and would no longer count as such. A database passes in place instead.
                 loads_unverified: progress.load != LoadOutcome::Diverged && !setup.is_on_disk,
                 migration: None,
@@ -261,7 +269,7 @@ impl Builds {
                 is_on_disk: setup.is_on_disk,
             });
         }
-        if !cx.service().serves() {
+        if !cx.service().serves() || self.withholds_state(cx) {
             return Duty::Unable;
         }
         if !setup.only_hands_over {
@@ -339,6 +347,7 @@ impl Builds {
             has_odd_founder: adoption.has_odd_founder,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
             is_on: setup.charge.release.is_some(),
+            holds_migrations: setup.is_on_disk && has_other_build(&group, &self.executables),
             standbys: group.standbys().map(|(id, _)| id).collect(),
         };
         let not_ready = not_ready.or(adoption.not_ready);
@@ -444,6 +453,10 @@ impl Builds {
         let digest_time = self.digests.as_ref().and_then(|digests| digests.steady_cost()).unwrap_or_default();
         Duration::from_millis(crate::clock::millis(self.store.save_time().max(digest_time)))
     }
+}
+
+fn has_other_build(group: &Group<'_>, executables: &PeerExecutables) -> bool {
+    group.members.iter().filter_map(|member| executables.of(member.id)).any(|its| group.charge.excludes(its))
 }
 
 /// Returns why a status says that its standby is not ready.

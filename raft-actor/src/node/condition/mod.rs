@@ -143,6 +143,9 @@ pub(super) struct BuildCondition {
     pub(super) is_founding: bool,
     /// Whether the founders of such a group differ. A database then writes no preamble either, because that begins the log time.
     pub(super) has_odd_founder: bool,
+    /// Whether a member of a database has last connected with a build that is not in charge. Members compare only the numbers of their
+    /// migrations, and that build may list a correction of the next one. So the version must not rise.
+    pub(super) holds_migrations: bool,
     /// The members that are known to be standbys.
     pub(super) standbys: BTreeSet<NodeId>,
     /// Why no voter serves, or why a new group takes no command, although a member leads.

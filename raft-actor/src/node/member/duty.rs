@@ -66,6 +66,9 @@ impl Member {
         if is_served_again || (before.holds_commands && !builds.holds_commands) {
             self.parts.forwarding().retry_at_once();
         }
+        if self.condition.builds.holds_migrations && !builds.holds_migrations {
+            self.versions.on_members_change();
+        }
         self.change_condition().builds = builds;
     }
 }

@@ -114,7 +114,7 @@ use super::view::View;
 ///
 /// # The first state
 /// The group's first leader writes the first state into the log, so that a later build with another `Default` changes nothing. A
-/// member loads that state, or the state of its last clean stop, only if it finds a difference, because loading resets the fields
+/// member loads that state only if it finds a difference, because loading resets the fields
 /// that serde skips.
 ///
 /// - The log lacks the first state if that is larger than 4 MiB, if it has a handwritten [`Snapshot`], or if the group was founded
@@ -258,10 +258,10 @@ pub trait StateMachine: Snapshot + Send + 'static {
         1
     }
 
-    /// Returns the newest version of its commands that this build understands. Always return the same number, and
-    /// increase it in each release that adds or removes a command, or that applies an existing one in another way.
+    /// Returns the newest version of its commands that this build understands. Always return the same number. Only if you
+    /// [allow mixed builds](crate::HostBuilder::allow_mixed_builds), increase it in each release that adds or removes a command, or that applies an existing one in another way.
     ///
-    /// While a cluster is upgraded, members of both builds apply the same log. So the group [uses](ApplyContext::version)
+    /// While such a cluster is upgraded, members of both builds apply the same log. So the group [uses](ApplyContext::version)
     /// a version only once all of its members understand it.
     ///
     /// # Snapshots with unknown commands

@@ -60,7 +60,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// `save` fails if the state has a field that is [read but never written](crate::StateMachine#fields-that-are-never-written).
 ///
 /// A node without a data directory keeps its snapshots in memory. A node that takes no regular snapshots takes one only when its
-/// disk is short of space. It warns when its log has 100 000 entries or 1 GiB, and each time that the log has doubled after that.
+/// disk is short of space, or for the [next build](crate::HostBuilder::one_build_at_a_time). It warns when its log has 100 000 entries or 1 GiB, and each time that the log has doubled after that.
 ///
 /// A snapshot of [4 MiB or more](crate::HostBuilder::stagger_snapshots_from) slows a member down, so the leader lets only a
 /// minority of the voters write one at the same time. A voter waits for its turn for at most five minutes. It also stops waiting
@@ -91,7 +91,8 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///   too. Otherwise the member loads the first state from the log.
 ///
 /// # How a lost field is detected
-/// A [strict](crate::HostBuilder::strict) member serves nothing if it skips stored values of the previous build, and also has a
+/// The trial of a new build fails if that skips any stored value. With mixed builds, a
+/// [strict](crate::HostBuilder::strict) member serves nothing if it skips stored values of the previous build, and also has a
 /// field that the previous build's state lacks. A stored zero counts as a value if the new field has another value. If the member
 /// skips any other stored field, it only warns, once for each name. If its replay of the log then gives other values in the
 /// remaining fields, that counts as a changed rule.

@@ -78,6 +78,31 @@ fn members_that_differ_get_no_build_in_charge_until_a_repair() {
 }
 
 #[test]
+fn rollout_gives_the_state_of_an_outvoted_member_to_no_other() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let start = |id: u64, build: u64, fee: u64| {
+            let host = site.host(id, build);
+            async move { host.start(Fees { sum: 0, fee }).await.expect("it starts").with_timeout(LONG_TIMEOUT) }
+        };
+        let old = join_all([start(1, OLD, 0), start(2, OLD, 0), start(3, OLD, 5)]).await;
+        old[0].admin().transfer_leadership(old[0].status().node_id).await.expect("it is up to date");
+        old[0].write(()).await.expect("all nodes run");
+        site.clock.sleep(SETTLING).await;
+        assert_eq!(old[2].read(()).await.expect("its program is not strict"), 95);
+
+        let mut new = Vec::new();
+        for (id, node) in (1..).zip(&old[..2]) {
+            node.shutdown().await;
+            new.push(start(id, NEW, 0).await);
+            site.clock.sleep(SETTLING).await;
+        }
+        assert!(new.iter().all(is_in_charge));
+        assert_eq!(new[0].read(()).await.expect("the new build serves"), 100);
+    });
+}
+
+#[test]
 fn second_executable_is_refused_until_the_first_switch() {
     in_virtual_time(async {
         let site = used_site(3).await;

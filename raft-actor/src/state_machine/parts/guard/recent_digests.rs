@@ -54,6 +54,7 @@ struct Digests {
     origin: Origin,
     /// The last check at which all members had one state.
     last_unanimous: LogIndex,
+    is_outvoted: bool,
 }
 
 impl RecentDigests {
@@ -113,6 +114,16 @@ impl RecentDigests {
     /// Returns the last check of this run at which all members had one state, or zero.
     pub(crate) fn last_unanimous(&self) -> LogIndex {
         self.lock().last_unanimous
+    }
+
+    pub(crate) fn set_outvoted(&self, is_outvoted: bool) {
+        self.lock().is_outvoted = is_outvoted;
+    }
+
+    /// Returns whether the last check at which most voters had one state has found this member with another one. It goes on serving if
+    /// its program is not strict.
+    pub(crate) fn is_outvoted(&self) -> bool {
+        self.lock().is_outvoted
     }
 
     /// Says whether the following checks have to test if the lists of the state keep their order.
