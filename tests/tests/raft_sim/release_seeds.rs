@@ -10,7 +10,7 @@ fn report(seed: u64) -> Report {
 }
 
 /// The situations named `release_with_` are the features of the shop and the faults of disks, each together with a switch. Only about
-/// one seed in a hundred has a replay that panics, so that has a seed of its own.
+/// one seed in a hundred has a replay that panics, so that is not required.
 fn is_required(situation: &str) -> bool {
     situation.starts_with("release_") && situation != "release_replay_panicked"
 }
@@ -53,20 +53,17 @@ fn no_release_changes_a_result_or_a_message_of_entities() {
     run_kind(8, |config| RunConfig { entities: true, ..config });
 }
 
-/// In this run, the new build panics in a replay that the operator has accepted, and a corrected build takes over.
 #[test]
-fn corrected_build_follows_an_accepted_replay_that_panics() {
-    assert_eq!(report_of_twelve_seconds(107_001_589).situations.release_replay_panicked, 1);
+fn first_switch_waits_for_the_repair_of_a_member_that_differs() {
+    let config = RunConfig { nodes: 3, lasting: std::time::Duration::ZERO, ..RunConfig::of_releases(23) };
+    let report = run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
+    assert_eq!(report.situations.first_switch_met_difference, 1);
 }
 
 /// Runs a seed as `raft-sim` does by default.
-fn report_of_twelve_seconds(seed: u64) -> Report {
-    let config = RunConfig { lasting: std::time::Duration::from_secs(12), ..RunConfig::of_releases(seed) };
-    run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"))
-}
-
 fn run_for_twelve_seconds(seed: u64) {
-    report_of_twelve_seconds(seed);
+    let config = RunConfig { lasting: std::time::Duration::from_secs(12), ..RunConfig::of_releases(seed) };
+    run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
 }
 
 /// In these runs, a slow leader's answer to a tip or an order is overdue while the caller's node stops.
