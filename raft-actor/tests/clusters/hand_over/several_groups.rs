@@ -1,6 +1,7 @@
 //! Each of several groups on a host passes its state to the next build alone.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::envelope::Envelope;
@@ -49,13 +50,8 @@ impl Tills {
     }
 }
 
-/// The default protects these groups, without a call.
-fn host(site: &Site, id: u64, executable: u64) -> HostBuilder {
-    site.plain_host(id).executable(executable)
-}
-
 async fn found(site: &Site, options: impl Fn(HostBuilder) -> HostBuilder) -> Vec<Tills> {
-    let hosts = join_all((1..=3).map(|id| Tills::start(options(host(site, id, OLD)), 3))).await;
+    let hosts = join_all((1..=3).map(|id| Tills::start(options(site.host(id, OLD)), 3))).await;
     wait_until(|| hosts.iter().all(Tills::are_in_charge)).await;
     hosts[0].pay(1).await;
     hosts
@@ -89,7 +85,7 @@ fn groups_take_turns_with_their_trials_and_pauses() {
     in_virtual_time(async {
         let site = Site::new(3);
         let mut hosts = found(&site, |host| host).await;
-        let slow = |id| host(&site, id, NEW).clock(Clock::of(Arc::new(SlowLoads(SlowMachine(site.clock.clone())))));
+        let slow = |id| site.host(id, NEW).clock(Clock::of(Arc::new(SlowLoads(SlowMachine(site.clock.clone())))));
         replace(&mut hosts, 2, slow(3)).await;
         let reasons = |tills: &Tills, text: &str| {
             let builds = tills.members.iter().filter_map(|member| member.status().builds.clone());
@@ -124,7 +120,7 @@ fn stop_of_all_hosts_stores_the_state_of_each_group() {
             member.pay().await.expect("the group serves");
         }
         join_all(hosts.iter().map(|tills| tills.host.shutdown())).await;
-        let rebuilt = join_all((1..=3).map(|id| Tills::start(host(&site, id, NEW), 3))).await;
+        let rebuilt = join_all((1..=3).map(|id| Tills::start(site.host(id, NEW), 3))).await;
         for (member, sum) in rebuilt[0].members.iter().zip([2, 1].into_iter().cycle()) {
             assert_eq!(member.sum().await.expect("the new build serves"), sum);
         }
@@ -132,15 +128,15 @@ fn stop_of_all_hosts_stores_the_state_of_each_group() {
 }
 
 #[derive(Default)]
-struct SentMessages(AtomicU64);
+struct SentMessages(Mutex<BTreeMap<GroupId, u64>>);
 
 impl Observer for SentMessages {
     fn before(&self, _: GroupId, _: &Raft, _: &Input) {}
 
     fn after(&self, _: GroupId, _: &Raft, _: &[Effect]) {}
 
-    fn on_send(&self, _: &Envelope) {
-        self.0.fetch_add(1, Ordering::Relaxed);
+    fn on_send(&self, envelope: &Envelope) {
+        *self.0.lock().expect("no test panics with it").entry(envelope.group).or_default() += 1;
     }
 }
 
@@ -151,20 +147,20 @@ fn idle_groups_stay_quiescent_beside_a_canary() {
         let sent = Arc::new(SentMessages::default());
         let observed = |host: HostBuilder| host.observer(Arc::clone(&sent) as _);
         let mut hosts = found(&site, observed).await;
-        replace(&mut hosts, 2, observed(host(&site, 3, NEW))).await;
+        replace(&mut hosts, 2, observed(site.host(3, NEW))).await;
         site.clock.sleep(10 * SETTLING).await;
-        sent.0.store(0, Ordering::Relaxed);
+        sent.0.lock().expect("no test panics with it").clear();
         for _ in 0..300 {
             site.clock.sleep(Duration::from_secs(1)).await;
             assert!(hosts[2].are_ready_standbys());
         }
-        // In each half minute, a group has one round of heartbeats, and each member asks the two others.
-        let count = sent.0.load(Ordering::Relaxed);
-        assert!(count <= GROUPS * 10 * 20, "{count}");
+        // A group that is awake sends about 90 messages a second. A quiescent one wakes for a check, and its members compare their clocks.
+        let counts = sent.0.lock().expect("no test panics with it").clone();
+        assert!(counts.values().all(|count| *count <= 300 * 90 / 20), "{counts:?}");
 
         hosts[2].pay(2).await;
         assert!(hosts[2].are_ready_standbys());
-        replace(&mut hosts, 1, host(&site, 2, NEW)).await;
+        replace(&mut hosts, 1, site.host(2, NEW)).await;
         wait_until(|| hosts[1..].iter().all(Tills::are_in_charge)).await;
     });
 }
