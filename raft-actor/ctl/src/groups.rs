@@ -23,8 +23,8 @@ pub(super) fn status(node: &NodeClient, out: Printer) -> Result<(), Failure> {
         let mut text = tables::format_status(&status);
         // The status is that of one group, and a rollout concerns all groups of the host.
         if node.group().is_none()
+            && status.whole_host.is_some()
             && let Ok(listing) = node.get::<Groups>("/raft/groups")
-            && (listing.directory.is_some() || listing.groups.len() > 1)
         {
             text.extend(builds::describe_rollout(&listing).into_iter().map(|line| format!("\n{line}")));
         }

@@ -67,6 +67,8 @@ pub(super) struct Status {
     #[serde(default)]
     pub(super) versions: BTreeMap<u64, String>,
     pub(super) builds: Option<Builds>,
+    /// Only a host of several groups that run one build at a time has this.
+    pub(super) whole_host: Option<serde::de::IgnoredAny>,
 }
 
 impl Status {

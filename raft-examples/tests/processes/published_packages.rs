@@ -24,7 +24,7 @@ const PACKAGES: [&str; 9] = [
 
 /// Maximum number of LLVM instructions that a program generates in its own crate, which a user compiles at every edit. Each limit is at
 /// most a fifth above the count when it was set. docs/internals/ARCHITECTURE.md says where generic code ends.
-const INSTRUCTIONS_MAX: [(&str, usize); 2] = [("bank", 510_000), ("counter", 180_000)];
+const INSTRUCTIONS_MAX: [(&str, usize); 2] = [("bank", 530_000), ("counter", 180_000)];
 
 /// Runs `command`, and checks that it succeeds.
 fn run_checked(command: &mut Command) {

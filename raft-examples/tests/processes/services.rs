@@ -156,7 +156,9 @@ impl Site {
             eventually("all are compared", || {
                 let check = self.json(at, "check --timeout 10s")?;
                 assert_eq!(check["diverged"], json!([]), "{check}");
-                (check["agree"] == true).then_some(())
+                // A standby runs no commands, so it has no state to compare until all nodes have the same build.
+                let has_standby = at < 2 && self.json(at, "status")?["builds"]["in_charge"].is_string();
+                (check["agree"] == true || has_standby).then_some(())
             });
         }
     }

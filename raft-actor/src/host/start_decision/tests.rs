@@ -262,14 +262,16 @@ fn upgrade_holds_the_version_that_the_group_follows() {
 }
 
 #[test]
-fn guard_takes_snapshots_only_of_a_program_that_is_strict_or_takes_its_own() {
+fn with_mixed_builds_the_guard_takes_snapshots_only_of_a_program_that_is_strict_or_takes_its_own() {
     let never: Change = |case| {
         case.options.snapshot_entries = Some(0);
         case.options.snapshot_bytes = Some(0);
+        case.options.builds.allows_mixed_builds = true;
     };
     assert_rows(
         |start| start.member.may_take_snapshots,
         &[
+            (&[never, |case| case.options.builds.allows_mixed_builds = false], true),
             (&[never], false),
             (&[never, STRICT], true),
             (&[never, |case| case.options.snapshot_entries = Some(100)], true),

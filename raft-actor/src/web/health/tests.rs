@@ -61,6 +61,10 @@ async fn health(raft: &RaftHandle<Sum>, timeout_ms: u64) -> [(u16, Value); 2] {
 #[actix_rt::test]
 async fn node_is_live_and_ready_until_shutdown() {
     let raft = builder().in_memory().peers([(1, "local:1")]).found().start(Sum::default()).await.expect("it starts");
+    raft.watch()
+        .wait_for(|status| status.builds.as_ref().is_some_and(|its| its.in_charge.is_some()))
+        .await
+        .expect("it runs");
     let [live, ready] = health(&raft, 60_000).await;
     assert_eq!((live.0, ready.0), (200, 200), "{ready:?}");
     raft.shutdown().await;

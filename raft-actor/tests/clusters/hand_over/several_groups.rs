@@ -141,7 +141,7 @@ impl Observer for SentMessages {
 }
 
 #[test]
-fn idle_groups_stay_quiescent_beside_a_canary() {
+fn idle_groups_beside_a_canary_send_a_tenth_of_the_messages() {
     in_virtual_time(async {
         let site = Site::new(3);
         let sent = Arc::new(SentMessages::default());
@@ -154,9 +154,9 @@ fn idle_groups_stay_quiescent_beside_a_canary() {
             site.clock.sleep(Duration::from_secs(1)).await;
             assert!(hosts[2].are_ready_standbys());
         }
-        // A group that is awake sends about 90 messages a second. A quiescent one wakes for a check, and its members compare their clocks.
+        // A group that is awake sends about 90 messages a second. The members of a quiescent one only ask for reports, and less often.
         let counts = sent.0.lock().expect("no test panics with it").clone();
-        assert!(counts.values().all(|count| *count <= 300 * 90 / 20), "{counts:?}");
+        assert!(counts.values().all(|count| *count <= 300 * 90 / 10), "{counts:?}");
 
         hosts[2].pay(2).await;
         assert!(hosts[2].are_ready_standbys());

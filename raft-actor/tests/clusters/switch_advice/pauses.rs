@@ -53,7 +53,7 @@ async fn abandoned_pause_counts_as_a_trial_and_names_a_pause_that_suffices() {
     });
     let _near = site.run_with::<Store<false>>(2, NEW, short_pause).await;
 
-    let (advice, _) = refusal(&far, "raise the option switch_pause_max").await;
+    let (advice, _) = refusal(&far, "switch_pause_max from 1s to ").await;
     writer.abort();
     let seconds = word_after(&advice, "from 1s to ").trim_end_matches("s,").parse().expect("a number");
     let far = site.run_with::<Store<true>>(1, NEW, |host| host.switch_pause_max(Duration::from_secs(seconds))).await;

@@ -89,6 +89,9 @@ fn used_cluster_serves_and_warns_while_no_build_is_in_charge() {
         || site.cluster.nodes[0].printed().lines().any(|line| line.contains("WARN") && line.contains(advice));
     site.expect("the log warns", || has_logged().then_some(()));
 
+    // The data directory refuses its second executable, unless that starts once with the option.
+    site.restart(2, Release::First, Signal::Terminate, &["--allow-mixed-builds"]);
+    site.await_ready(2);
     site.restart(2, Release::First, Signal::Terminate, &[]);
     site.await_all_serving();
     assert!(!is_one(&metrics(site, 0), "raft_no_build_in_charge"));
