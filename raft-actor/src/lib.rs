@@ -180,6 +180,7 @@ pub mod group;
 pub mod handle;
 mod history;
 pub mod host;
+mod host_build;
 #[doc(hidden)]
 pub mod internal;
 mod latency;
@@ -263,6 +264,10 @@ struct ReadsDoctests;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/STATE_MACHINES.md")]
 struct StateMachinesDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/MIXED_BUILDS.md")]
+struct MixedBuildsDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/ACTORS.md")]

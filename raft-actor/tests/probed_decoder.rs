@@ -51,6 +51,8 @@ async fn panic_at_a_probe_reaches_no_hook() {
     let directory = tempfile::tempdir().unwrap();
     let host = RaftHost::builder().node(1).data_dir(directory.path()).transport(LocalNetwork::default().transport(1));
     let host = host.peers([(1, "local:1")]).found_if_empty().placement(Placement::current_thread());
+    // A type is probed at its first snapshot, which the first switch would take during the start.
+    let host = host.allow_mixed_builds();
     let raft = host.start(Till::default()).await.unwrap().with_timeout(Duration::from_secs(60));
 
     raft.add(5).await.unwrap();

@@ -218,7 +218,9 @@ fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
     let not_ready = builds.not_ready.clone().filter(|reason| !is_shown(reason));
     rows.extend(not_ready.map(|reason| ("not ready", reason)));
     // During a rollout, the leader's text has the same advice.
-    rows.extend(builds.too_large.clone().filter(|_| builds.waits_for.is_none()).map(|ways| ("next release", ways)));
+    if builds.waits_for.is_none() {
+        rows.extend(builds.too_large.clone().map(|ways| ("next release", ways)));
+    }
     if builds.needs_earlier_build {
         let advice = "keep the old executable, because this database has no snapshot since the switch yet";
         rows.push(("warning", advice.to_owned()));

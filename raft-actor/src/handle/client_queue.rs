@@ -15,7 +15,7 @@ use crate::callers::observation;
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, ReadBarrier, ReadError, ReplySink, WaitingCallers};
 use crate::envelope::{Forward, ForwardKind};
-use crate::internal::while_leader_checks;
+use crate::host_build::while_leader_checks;
 use crate::state_machine::views::SharedLease;
 
 /// Maximum number of writes in one batch. It keeps the node responsive, and limits the size of an append to the

@@ -154,6 +154,11 @@ impl StateCheck {
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
 
+    /// Returns whether this member has diverged. `None`: no state has a majority, so the check cannot say who is right.
+    pub(crate) fn has_lost(&self, member: NodeId) -> Option<bool> {
+        (!self.majority.is_empty()).then(|| self.diverged.contains(&member))
+    }
+
     /// Judges the members by this state, and not by that of the majority.
     fn follow_acknowledged(&mut self, right: &SharedState, digests: &BTreeMap<NodeId, MemberDigest>) {
         self.acknowledged.clone_from(&right.members);

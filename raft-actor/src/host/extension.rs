@@ -14,7 +14,7 @@ use crate::client::Workers;
 use crate::clock::Clock;
 use crate::envelope::{Body, Carried, Envelope, Forward, ForwardError, ForwardReply, released_forms};
 use crate::handle::{DirectRequest, RaftAdmin};
-use crate::internal::HostBuild;
+use crate::host_build::HostBuild;
 use crate::state_machine::{KeyLimits, Versions};
 use crate::transport::{ClientRequest, FlowControlCredit, Inbound, LargePackets, Outbound};
 

@@ -229,8 +229,8 @@ impl LoadedGroup<'_> {
         }
         let group = self.opening.group;
         let actors = self.opening.traits.actors.clone();
-        let executable =
-            self.opening.protected_executable().filter(|_| self.progress.sessions.charge.release.is_none());
+        let has_build_in_charge = self.progress.sessions.charge.release.is_some();
+        let executable = if has_build_in_charge { None } else { self.opening.protected_executable() };
         let mut past = self.past;
         let open = move |opened: &mut OpenedGroup| {
             let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);

@@ -1,12 +1,9 @@
 //! What only our own packages use: the entities, SQLite, the transport, the server, `raftctl` and the simulator. Each of them
 //! depends on exactly this version, so all of it may change in any release.
 
-mod host_build;
 mod options;
 mod values;
 
-pub(crate) use host_build::while_leader_checks;
-pub use host_build::{HostBuild, OnlyForBuild};
 pub use options::{
     accept_any_replay, found_alone_unless_founded, mark_snapshot_every_as_default, name_replay_option, watch_file,
 };
@@ -24,6 +21,7 @@ pub use crate::host::extension::{ExtensionListener, HostExtension};
 pub use crate::host::group_options::founded_by_majority;
 pub use crate::host::operator_labels::ZONE_LABEL;
 pub use crate::host::salvage::SalvagedState;
+pub use crate::host_build::{HostBuild, OnlyForBuild};
 pub use crate::log_storage::directory::DataDirectory;
 pub use crate::log_storage::identity::Identity;
 pub use crate::log_storage::lost_files::ProgramFile;

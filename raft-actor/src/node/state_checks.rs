@@ -304,10 +304,10 @@ impl StateChecks {
                     own.note_unanimous(check.index);
                 }
             }
-            if !result.majority.is_empty()
+            if let Some(is_outvoted) = result.has_lost(cx.node())
                 && let Some(own) = &self.own
             {
-                own.set_outvoted(result.diverged.contains(&cx.node()));
+                own.set_outvoted(is_outvoted);
             }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));

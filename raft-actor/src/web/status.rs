@@ -66,9 +66,12 @@ struct WholeHost {
 
 impl WholeHost {
     fn of(groups: &[RaftAdmin]) -> Option<Self> {
+        if groups.len() < 2 {
+            return None;
+        }
         let statuses = Vec::from_iter(groups.iter().map(RaftAdmin::status));
         let builds = Vec::from_iter(statuses.iter().filter_map(|status| status.builds.as_ref()));
-        let first = builds.first().filter(|_| groups.len() > 1)?;
+        let first = builds.first()?;
         Some(Self {
             save_at_stop_ms: millis(builds.iter().map(|its| its.snapshot_time).sum()),
             stop_timeout_ms: millis(first.stop_timeout),

@@ -113,8 +113,9 @@ fn record_of_the_guard_has_one_owner() {
     for (word, owner) in [("StateRecord", "record"), ("WriterOwner::new", "record"), ("store_record", "record_writer")]
     {
         let places = find_forbidden_words("raft-actor/src", &[word]);
+        let module = [format!("{GUARD}/{owner}.rs"), format!("{GUARD}/{owner}/")];
         let (inside, mut outside): (Vec<_>, Vec<_>) =
-            places.into_iter().partition(|place| place.starts_with(&format!("{GUARD}/{owner}.rs")));
+            places.into_iter().partition(|place| module.iter().any(|path| place.starts_with(path)));
         assert!(!inside.is_empty(), "{owner}.rs does not use {word}: was it renamed?");
         outside.retain(|place| !place.contains("fn store_record"));
         assert_none(outside, "add an operation to `Record` instead");

@@ -11,12 +11,13 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use raft_actor::consensus::{PeerState, Time};
 use raft_actor::internal::HostExtension;
-use raft_actor::{DesiredMembership, NodeId, Role, Status, revision};
+use raft_actor::{DesiredMembership, NodeId, Role, Status};
 
 use super::any_shard::ShardMember;
 use super::restore::Steps;
 use crate::directory::{Directory, Placement, Report};
 use crate::protocol::{Layout, Reply, RestoreStep, ShardAnswer, ShardCommand, ShardQuery, ShardSummary, Stage};
+use crate::shard::old_rules::OldRule;
 
 // All these times are in election timeouts.
 /// How long a follower leaves a move to its leader, whose host may not hear the directory.
@@ -150,7 +151,8 @@ async fn found(member: &ShardMember, timeout: Duration) -> Result<(), Box<dyn Er
         .await?;
     // A shard that has run no command gets its first build in charge without a check of the members' states.
     let lacks_charge = |own: &Status| {
-        own.revision >= revision::ONE_BUILD_BY_DEFAULT && own.builds.as_ref().is_some_and(|its| its.in_charge.is_none())
+        !OldRule::NoBuildInCharge.holds_at(own.revision)
+            && own.builds.as_ref().is_some_and(|its| its.in_charge.is_none())
     };
     for _ in 0..50 {
         if !lacks_charge(&raft.status()) {

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_actor::QueryContext;
 use raft_actor::extension::Backlog;
 use raft_actor::internal::{HostBuild, KeyLimits};
 use raft_actor::state_machine::ChangedTopics;
-use raft_actor::{QueryContext, revision};
 use tokio::sync::Notify;
 
 use super::any_table::{Place, Tables};
 use super::cut::Exporter;
+use super::old_rules::OldRule;
 use super::queues::Cause;
 use super::schedule::{Schedule, Slot};
 use super::state::{Contents, ShardState};
@@ -139,7 +140,7 @@ impl ShardCore {
 
     /// Returns the build of this member, unless the shard mixes builds. A standby answers no query, so that build is in charge.
     pub(super) fn sole_build(&self, revision: u32) -> Option<&HostBuild> {
-        if revision >= revision::ONE_BUILD_BY_DEFAULT { self.signals.build.as_ref() } else { None }
+        if OldRule::NoBuildInCharge.holds_at(revision) { None } else { self.signals.build.as_ref() }
     }
 
     pub(super) fn check_serving(&self) -> Result<(), Refusal> {

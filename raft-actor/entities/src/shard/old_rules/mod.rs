@@ -38,6 +38,8 @@ pub(crate) enum OldRule {
     NoJobControl,
     /// A call cannot demand that its entity exists.
     NoGuardedCalls,
+    /// No build is in charge of a shard, so each member runs the commands with its own.
+    NoBuildInCharge,
 }
 
 impl OldRule {
@@ -56,6 +58,7 @@ impl OldRule {
             Self::UnrecordedScans | Self::NoGuardedCalls => revision::GUARDED_ENTITIES,
             Self::NoKeys => revision::ENTITY_KEYS,
             Self::NoJobControl => revision::JOB_CONTROL,
+            Self::NoBuildInCharge => revision::ONE_BUILD_BY_DEFAULT,
         };
         in_use < ends_at
     }
