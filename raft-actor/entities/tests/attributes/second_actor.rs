@@ -170,7 +170,7 @@ impl Site {
             .transport(self.network.transport(id))
             .peers((1..=3).map(|id| (id, format!("local:{id}"))))
             .found_if_empty();
-        let host = if self.has_one_build { host.one_build_at_a_time() } else { host };
+        let host = if self.has_one_build { host.one_build_at_a_time() } else { host.allow_mixed_builds() };
         let raft = host.executable(build).start(S::default()).await?.with_timeout(PATIENCE);
         *node = Some(raft.admin());
         Ok(raft)
