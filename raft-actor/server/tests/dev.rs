@@ -88,9 +88,10 @@ struct Shop {
     till: Till,
 }
 
-/// The variable `EXECUTABLE` adds the line for one build at a time, and stands for the hash of the executable.
+/// The variable `EXECUTABLE` adds the line for one build at a time, and stands for the hash of the executable. `MIXED` allows mixed builds.
 fn with_one_build_if_asked<S: 'static>(server: Server<S>) -> Server<S> {
     match variable("EXECUTABLE") {
+        0 if variable("MIXED") == 1 => server.allow_mixed_builds(),
         0 => server,
         number => server.one_build_at_a_time().host(move |host, ()| host.executable(u64::from(number) * 0x1_0000_0001)),
     }
@@ -171,7 +172,7 @@ fn changed_replay_is_accepted_with_a_warning() {
     if serve() {
         return;
     }
-    let mut dev = Dev::with_payment("changed_replay_is_accepted_with_a_warning", &[]);
+    let mut dev = Dev::with_payment("changed_replay_is_accepted_with_a_warning", &[("MIXED", 1)]);
     dev.0.terminate(0);
     // This leaves what a crash after a state check leaves: the recorded states, but no state of a stop.
     for node in 1..=3 {
@@ -325,15 +326,15 @@ fn node_that_hands_over_serves_only_its_operators() {
 }
 
 #[test]
-fn entities_refuse_one_build_at_a_time() {
+fn entities_keep_their_results_under_another_executable() {
     if serve() {
         return;
     }
-    let program = Program::test("entities_refuse_one_build_at_a_time");
-    let mut dev = Dev(ProcessCluster::new(program, ELECTION_TIMEOUT_MS).with_dev(1));
-    dev.start(&[("ENTITIES", 1), ("EXECUTABLE", 1)]);
-    assert!(!dev.0.nodes[0].exited().success());
-    assert!(dev.printed().contains("one_build_at_a_time is only for one group"), "{}", dev.printed());
+    let variables = [("ENTITIES", 1), ("EXECUTABLE", 1)];
+    let mut dev = Dev::with_payment("entities_keep_their_results_under_another_executable", &variables);
+    dev.0.terminate(0);
+    dev.start(&[("EXECUTABLE", 2), ("FEE", 1)]);
+    assert_eq!(dev.sums(), ["100"; 3]);
 }
 
 #[test]

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Role, Time};
+use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Role, SenderObjection, Time};
 
 use super::MemberSetup;
 use super::apply::ApplyProgress;
@@ -185,6 +185,10 @@ impl Builds {
         wants_answer: bool,
     ) {
         if !cx.raft.log().configuration().is_member(from) && cx.raft.leader() != Some(from) {
+            return;
+        }
+        // A member of another group with this id knows nothing of our state, so its report must not lead to a switch.
+        if cx.raft.objection_to(from) == Some(SenderObjection::OtherFounding) {
             return;
         }
         if let Some(leader) = &report.leader
