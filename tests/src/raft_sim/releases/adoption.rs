@@ -40,10 +40,25 @@ impl Operator<'_> {
             Beginning::SeparateCompilations => self.unify_founders(&running)?,
         }
         if self.heed_warnings(&running)? {
+            // Shards can begin without a host that is down. No warning names that host, because no switch waits for it.
+            if let Some(node) = absent
+                && !self.world.is_up(node)
+                && !self.is_member_of_any(node, &running)
+            {
+                self.restart(node, Launch::of(self.target), Signal::Term);
+            }
             self.wait_for("cluster_adopts_one_build", Self::has_reached_target)?;
         }
         observe(|seen| seen.first_order_with_note = Some(self.orders.len() as u64));
         self.wait_for_sale("cluster_serves")
+    }
+
+    /// Returns whether a group on one of the running nodes has this node as a member.
+    fn is_member_of_any(&self, node: NodeId, running: &[NodeId]) -> bool {
+        running.iter().filter_map(|running| self.process(*running)).any(|process| {
+            let mut statuses = process.members().map(|member| member.status());
+            statuses.any(|status| status.voters.contains(&node) || status.learners.contains(&node))
+        })
     }
 
     /// Lets one member get another state, and then gives one build to all. That must not take charge until the member is repaired.
