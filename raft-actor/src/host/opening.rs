@@ -117,7 +117,8 @@ impl<'a> Opening<'a> {
         if self.opened.machine.state().schema().number == 0 {
             return Ok(self);
         }
-        let (node, directory) = (self.home().node, self.home().directory);
+        let node = self.home().node;
+        let directory = self.home().directory;
         let executable = self.protected_executable();
         let migrate = move |opened: &mut OpenedGroup| {
             opened.migrate_restored_state(node, &|snapshots| {

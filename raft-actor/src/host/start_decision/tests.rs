@@ -262,7 +262,7 @@ fn upgrade_holds_the_version_that_the_group_follows() {
 }
 
 #[test]
-fn with_mixed_builds_the_guard_takes_snapshots_only_of_a_program_that_is_strict_or_takes_its_own() {
+fn guard_takes_snapshots_only_of_a_program_that_needs_or_takes_them() {
     let never: Change = |case| {
         case.options.snapshot_entries = Some(0);
         case.options.snapshot_bytes = Some(0);
