@@ -15,8 +15,8 @@ use std::io::Write;
 
 use bytes::Bytes;
 use rmp_serde::{decode, encode};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 pub(crate) mod blanks;
 #[cfg(test)]
@@ -161,7 +161,7 @@ pub(crate) fn encode_to_bytes(value: &dyn Writable) -> Result<Bytes, encode::Err
 ///
 /// # Errors
 /// If the bytes are not a `T`, or are nested deeper than the framework's values. The bytes may come from anywhere.
-pub(crate) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, decode::Error> {
+pub(crate) fn decode_record<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, decode::Error> {
     T::deserialize(&mut Reader::<false>(Tokens::new(bytes, Dialect::Record, RECORD_DEPTH_MAX)))
 }
 

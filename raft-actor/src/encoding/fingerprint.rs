@@ -49,6 +49,28 @@ pub(super) const fn mix_hash(hash: u64, word: u64) -> u64 {
     (product >> 64) as u64 ^ product as u64 ^ hash.rotate_left(23)
 }
 
+/// The header for each first byte. To look one up takes no branch.
+const HEADERS: [ValueHeader; 256] = {
+    let mut headers = [ValueHeader::of(0); 256];
+    let mut first = 0;
+    while first < u8::MAX {
+        first += 1;
+        headers[first as usize] = ValueHeader::of(first);
+    }
+    headers
+};
+
+/// Adds the first `length` bytes to a hash, as the parser does: the rest of a division by eight, and then whole words. Returns `None`
+/// if they are too close to the end of `bytes`.
+fn hash_short_content(mut hash: u64, length: usize, bytes: &[u8]) -> Option<u64> {
+    let rest = length % 8;
+    let words = bytes.get(rest..length)?;
+    if rest > 0 {
+        hash = mix_hash(hash, u64::from_be_bytes(*bytes.first_chunk()?) >> (64 - 8 * rest));
+    }
+    Some(words.as_chunks().0.iter().fold(hash, |hash, word| mix_hash(hash, u64::from_be_bytes(*word))))
+}
+
 impl Fingerprint {
     pub(super) const fn new() -> Self {
         Self {
@@ -138,6 +160,21 @@ impl Fingerprint {
         rest
     }
 
+    /// Hashes the short texts and the numbers with which `bytes` begin, without the parser's steps. Returns the remaining bytes.
+    /// A state of many small entries has little else.
+    fn hash_short_values<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
+        // The names in the outermost map are noted.
+        while self.open.len() > 1
+            && let Some((&first, rest)) = bytes.split_first()
+            && let ValueHeader { width: 0, fixed, content: ContentKind::Bytes } = HEADERS[usize::from(first)]
+            && let Some(hash) = hash_short_content(mix_hash(first.into(), fixed.into()), fixed.into(), rest)
+        {
+            self.complete_value(hash);
+            bytes = &rest[fixed.into()..];
+        }
+        bytes
+    }
+
     /// Handles the start of a value, once the number after its first byte is complete. `rest`: the bytes after that number.
     fn begin_value(&mut self, first: u8, number: u64, rest: &[u8]) {
         let ValueHeader { fixed, content, .. } = ValueHeader::of(first);
@@ -164,6 +201,7 @@ impl Fingerprint {
 
     /// Adds a complete value to the list or map that contains it. If that one is now complete as well, adds it to the
     /// next outer one, and so on.
+    #[inline(always)]
     fn complete_value(&mut self, mut hash: u64) {
         self.state = ParseState::Between;
         loop {
@@ -193,6 +231,9 @@ impl Write for Fingerprint {
         self.continue_name(left);
         loop {
             left = self.hash_whole_words(left);
+            if let ParseState::Between = self.state {
+                left = self.hash_short_values(left);
+            }
             let Some((&byte, rest)) = left.split_first() else { return Ok(bytes.len()) };
             left = rest;
             match self.state {

@@ -315,6 +315,19 @@ proptest! {
         }
     }
 
+    /// Single bytes take none of the shortcuts.
+    #[test]
+    fn fingerprint_does_not_depend_on_the_pieces(value in sample_values(), texts: Vec<(String, u64, i8)>) {
+        let bytes = rmp_serde::to_vec_named(&[(texts, value)]).unwrap();
+        let [by_bytes, whole] = [1, bytes.len()].map(|piece_bytes| {
+            let mut fingerprint = Fingerprint::with_fields();
+            bytes.chunks(piece_bytes).for_each(|piece| fingerprint.write_all(piece).unwrap());
+            fingerprint.end()
+        });
+        prop_assert!(whole.is_some());
+        prop_assert_eq!(whole, by_bytes);
+    }
+
     #[test]
     fn arbitrary_bytes_never_panic_the_decoder(bytes: Vec<u8>, form in 0..4_u8) {
         let _ = decode::<AnyValue>(&bytes);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 
 use super::any_machine::MachineTraits;
+use super::builder::LogLocation;
 use super::member_options::MemberConfig;
 use super::start_group::GroupLifetime;
 use super::{HostBuilder, StartError};
@@ -35,6 +36,8 @@ pub(crate) struct BuildOptions {
     /// Whether this is a directory whose shards ask for one build at a time. They get their revision only from it.
     pub(super) is_wanted_by_followers: bool,
     is_one_of_several: bool,
+    /// Whether the log may outlast the process, although its snapshots cannot.
+    has_custom_log: bool,
     pub(super) only_hands_over: bool,
     switch_pause_max: Option<Duration>,
     stop_timeout: Option<Duration>,
@@ -121,16 +124,19 @@ impl HostBuilder {
     }
 }
 
+impl HostBuilder {
+    /// Adds what the environment variable for mixed builds says, and where the log is.
+    pub(super) fn complete_build_options(&mut self) -> Result<(), StartError> {
+        self.member.builds.has_custom_log = matches!(self.log, Some(LogLocation::Custom(_)));
+        self.member.builds.read_variable(std::env::var_os(MIXED_BUILDS_VARIABLE))
+    }
+}
+
 impl BuildOptions {
     /// Returns whether the member asks for one build at a time.
     pub(super) fn is_wanted(&self) -> bool {
         let is_default = !self.ends_with_process && !self.runs_only_library;
         (self.is_asked_for || is_default) && !self.allows_mixed_builds
-    }
-
-    /// Adds what the environment variable for mixed builds says.
-    pub(super) fn read_environment(&mut self) -> Result<(), StartError> {
-        self.read_variable(std::env::var_os(MIXED_BUILDS_VARIABLE))
     }
 
     fn read_variable(&mut self, value: Option<OsString>) -> Result<(), StartError> {
@@ -200,11 +206,18 @@ impl MemberConfig {
             self.builds.only_hands_over = false;
         }
         self.builds.check_executable(executable)?;
-        // The library saves a shard.
-        if !self.builds.is_wanted() || self.follows_versions {
+        if !self.builds.is_wanted() {
             return Ok(());
         }
-        let (cause, way) = if traits.forgets_records {
+        let (cause, way) = if self.builds.has_custom_log && !self.builds.is_asked_for {
+            (
+                "is on a host with log_storage, which keeps the snapshots for the next build only in memory",
+                "Use data_dir",
+            )
+        } else if self.follows_versions {
+            // The library saves a shard.
+            return Ok(());
+        } else if traits.forgets_records {
             ("has durable_through without on_disk, so it cannot store which build is in charge", "Implement OnDisk")
         } else if traits.is_in_memory && !traits.is_saved_by_serde && !self.asks_for_snapshots(traits) {
             (

@@ -165,7 +165,7 @@ impl HostBuilder {
     ///
     /// In production, use [`data_dir`](Self::data_dir), because only it saves the id by which the other members recognize a
     /// node's disk. With a storage of your own, they take each restart for a lost disk, and you must remove the node and add it
-    /// again.
+    /// again. Snapshots stay in memory, so the host also needs [`allow_mixed_builds`](Self::allow_mixed_builds).
     pub fn log_storage(mut self, storage: impl LogStorage) -> Self {
         self.log = Some(LogLocation::Custom(Box::new(storage)));
         self

@@ -22,8 +22,9 @@ use crate::log_storage::disk::Disk;
 use crate::log_storage::{
     DataDirectory, GroupWrite, Identity, LogError, LogStorage, MemoryLog, RecoveredGroup, Wal, WalOptions, io_error,
 };
+use crate::registry::Registry;
 use crate::state_machine::guard::EarlierStates;
-use crate::state_machine::snapshots::{SnapshotFile, SnapshotStore};
+use crate::state_machine::snapshots::{MemoryDisk, SnapshotFile, SnapshotStore};
 use crate::state_machine::{ApplyLimit, NoteWriter, SnapshotError, StateOwner};
 use crate::transport::{ClusterIncarnationId, DirectoryId, Founding};
 
@@ -52,6 +53,8 @@ pub(super) struct StorageLocation {
     pub(super) disk: Arc<dyn Disk>,
     /// Path of the data directory. `None` if the host keeps its data in memory.
     pub(super) path: Option<PathBuf>,
+    /// The snapshots of each group if there is no data directory. They last as long as the log, which may begin after them.
+    in_memory: Arc<Registry<GroupId, Arc<MemoryDisk>>>,
     /// The id of the data directory.
     pub(super) directory: DirectoryId,
     /// The index above which a recovered group continues, if a simulation has chosen one.
@@ -73,6 +76,7 @@ pub(super) fn open(builder: &mut HostBuilder, only_group: Option<GroupId>) -> Re
         cluster: builder.cluster.as_str().into(),
         disk: Arc::clone(&builder.disk),
         path,
+        in_memory: Arc::default(),
         directory: identity.directory,
         index_after_recovery: builder.index_after_recovery,
     };
@@ -255,7 +259,11 @@ impl StorageLocation {
             Some(path) => {
                 SnapshotStore::open(Arc::clone(&self.disk), &DataDirectory::snapshot_directory(path, group), group)
             }
-            None => Ok(SnapshotStore::in_memory(group)),
+            None => {
+                let disk = self.in_memory.get(&group).unwrap_or_default();
+                self.in_memory.insert(group, Arc::clone(&disk));
+                SnapshotStore::open(disk, Path::new(MemoryDisk::DIRECTORY), group)
+            }
         }
     }
 
@@ -304,6 +312,7 @@ impl StorageLocation {
 
     /// Removes the snapshots of a destroyed group that is about to return, so that no crash brings them back.
     pub(super) fn remove_snapshots_durably(&self, group: GroupId) -> Result<(), SnapshotError> {
+        self.in_memory.remove(&group);
         let Some(path) = &self.path else { return Ok(()) };
         let path = DataDirectory::snapshot_directory(path, group);
         let removed = match self.disk.list(&path) {
@@ -316,6 +325,7 @@ impl StorageLocation {
 
     /// Removes the snapshots of a destroyed group. A file that cannot be removed does no harm.
     pub(super) fn remove_snapshots(&self, group: GroupId) {
+        self.in_memory.remove(&group);
         let Some(path) = self.path.as_ref().map(|path| DataDirectory::snapshot_directory(path, group)) else { return };
         // Ignore a missing directory: most groups never had a snapshot.
         let Ok(names) = self.disk.list(&path) else { return };

@@ -69,6 +69,12 @@ impl HostExtension {
         let machine = *machine.into_any().downcast().expect("`new` returns this type");
         Ok(SalvagedState { machine, end, left_out, has_failed })
     }
+
+    /// Returns whether a [salvage](Self::salvage) has only failed because another build is in charge of the commands.
+    pub fn needs_other_build(error: &GroupError) -> bool {
+        let GroupError::Start(StartError::Machine(MachineError::Failed { source, .. })) = error else { return false };
+        source.get_ref().is_some_and(|cause| cause.is::<OtherBuild>())
+    }
 }
 
 fn salvage<'a>(
@@ -134,12 +140,19 @@ fn salvage<'a>(
 }
 
 /// `charge`: that of the snapshot.
+/// The cause of a salvage that fails although the member's data is intact.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "another build is in charge at entry {index}. Start this host with that build, which raftctl groups names, and salvage again. If both \
+     builds refuse, start the later one with the option accept_replay set to {name}, which may change the results of commands"
+)]
+struct OtherBuild {
+    index: LogIndex,
+    name: String,
+}
+
 fn refuse_other_build(charge: &Charge, index: LogIndex) -> StartError {
-    let name = charge.name();
-    let source = io::Error::other(format!(
-        "another build is in charge at entry {index}. Start this host with that build, which raftctl groups names, and salvage again. If \
-         both builds refuse, start the later one with the option accept_replay set to {name}, which may change the results of commands"
-    ));
+    let source = io::Error::other(OtherBuild { index, name: charge.name() });
     MachineError::Failed { action: "apply its log", source }.into()
 }
 

@@ -55,7 +55,7 @@ impl HostBuilder {
     ) -> BoxFuture<'static, Result<(RaftHost, StartedGroup), StartError>> {
         Box::pin(async move {
             self.machine_code = Some(machine.code_address());
-            self.member.builds.read_environment()?;
+            self.complete_build_options()?;
             let config = self.member.for_only_group();
             let host = self.launch(Some(GROUP), lifetime).await?;
             let started = host.start_first_group(machine, config, lifetime).await;
@@ -78,7 +78,7 @@ impl HostBuilder {
 
     fn start_empty(mut self) -> BoxFuture<'static, Result<RaftHost, StartError>> {
         Box::pin(async move {
-            self.member.builds.read_environment()?;
+            self.complete_build_options()?;
             let host = self.launch(None, GroupLifetime::OfItsOwn).await?;
             let connected = host.run_on_host(|host, _| host.connect()).await;
             stop_on_error(&host, connected.and_then(|connected| Ok(connected?))).await?;

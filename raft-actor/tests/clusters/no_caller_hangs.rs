@@ -210,6 +210,7 @@ async fn start_nodes(nodes: u64, part: NodePart, trigger: &FaultTrigger) -> Vec<
             .peers((1..=nodes).map(|peer| (peer, format!("local:{peer}"))))
             .found_if_empty()
             .settings(Settings { election_timeout_ms_min: 100, heartbeat_ms: 20, ..Settings::default() })
+            .allow_mixed_builds()
             .log_storage(KillableLog {
                 inner: MemoryLog::new(),
                 write: at(NodePart::LogWrite),

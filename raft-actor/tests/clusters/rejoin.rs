@@ -174,7 +174,7 @@ fn tombstone_of_earlier_release_is_final() {
     in_virtual_time(async {
         let mut log = MemoryLog::new();
         log.write(&[GroupWrite::tombstone(GROUP.into())]).expect("it is in memory");
-        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).log_storage(log);
+        let host = host_on_this_thread(&LocalNetwork::default(), 1, 1).log_storage(log).allow_mixed_builds();
         let host = host.start_host().await.expect("it starts");
         let options = GroupOptions::default;
         assert!(matches!(create(&host, options().rejoin()).await, Err(GroupError::CannotRejoin { .. })));

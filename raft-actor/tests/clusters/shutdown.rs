@@ -97,7 +97,6 @@ async fn start_gated_host(thread: &NodeThread, place: &tempfile::TempDir) -> (Ra
     let wal = Wal::open(place.path(), options).expect("an empty directory");
     let host = single_host(&LocalNetwork::default())
         .log_storage(BlockableLog { wal, gate: Arc::clone(&gate) })
-        // The snapshots of this host are in memory, so a switch must not compact the log.
         .allow_mixed_builds()
         .placement(Placement::on_thread(thread))
         .start_host();

@@ -55,7 +55,11 @@ impl LogReader for SlowReader {
 async fn entries_are_not_taken_for_lost_while_they_are_read() -> Result<(), Box<dyn std::error::Error>> {
     let network = LocalNetwork::default();
     let settings = Settings { heartbeat_ms: 20, ..Settings::default() };
-    let leader = single_host(&network).settings(settings).log_storage(SlowLog(MemoryLog::new())).log_cache_bytes(0);
+    let leader = single_host(&network)
+        .settings(settings)
+        .log_storage(SlowLog(MemoryLog::new()))
+        .allow_mixed_builds()
+        .log_cache_bytes(0);
     // The first switch would replace the first entry by a snapshot.
     let leader = leader.allow_mixed_builds().start(Counter::default()).await?.with_timeout(LONG_TIMEOUT);
     for _ in 0..10 {

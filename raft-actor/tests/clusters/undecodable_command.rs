@@ -37,7 +37,7 @@ fn log_from_a_newer_build() -> MemoryLog {
 async fn node_unable_to_apply_fails_callers_at_once() {
     let network = LocalNetwork::default();
     let limits = QueueLimits { requests_max: 16, ..QueueLimits::default() };
-    let builder = single_host(&network).log_storage(log_from_a_newer_build()).queue_limits(limits);
+    let builder = single_host(&network).log_storage(log_from_a_newer_build()).allow_mixed_builds().queue_limits(limits);
     let host = builder.start(LastWordMachine::default()).await.expect("starts").with_timeout(Duration::from_secs(30));
     let note = "x".repeat(512 << 10);
     for _ in 0..40 {

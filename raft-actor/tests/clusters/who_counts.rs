@@ -492,10 +492,8 @@ fn group_that_has_outlived_all_its_founders_is_not_founded_again() {
         group[0].change_membership(voters(&[1, 3])).await.expect("both run");
         assert_eq!(again.read(()).await.expect("both run"), 100);
 
-        let new = hosts.create(3, 8, founders([3])).await;
-        sleep(Duration::from_millis(200)).await;
-        assert_eq!(new.status().leader_id, Some(NodeId::new(3)), "the other hosts say that they lack this group");
-        new.write(1).await.expect("it leads");
+        let new = hosts.create(3, 8, founders([3])).await.with_timeout(Duration::from_millis(200));
+        new.write(1).await.expect("the other hosts say that they lack this group");
         hosts.network.isolate(2);
         hosts.create(3, 9, founders([3])).await.write(1).await.expect("a host that is down blocks no founding");
     });

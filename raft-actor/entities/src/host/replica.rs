@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use raft_actor::consensus::Time;
+use raft_actor::internal::HostExtension;
 use raft_actor::{GroupError, GroupId, LogIndex, RaftHost};
 
 use crate::protocol::{Refusal, Replica, ReplicaAnswer, ReplicaRequest};
@@ -24,7 +25,7 @@ struct HeldCopy {
     request: ReplicaRequest,
     asked_at: Time,
     /// `None` while the log is applied.
-    outcome: Option<Result<SalvagedShard, String>>,
+    outcome: Option<Result<SalvagedShard, GroupError>>,
 }
 
 impl HeldCopy {
@@ -63,7 +64,7 @@ impl ReplicaExporter {
             let may_start_threads = !router.host.is_on_one_thread();
             let outcome = (self.salvage_shard)(&self.host, request.group, last, may_start_threads).await;
             if let Some(held) = &mut *self.held.borrow_mut() {
-                held.outcome = Some(outcome.map_err(|error| error.to_string()));
+                held.outcome = Some(outcome);
             }
         }
         let mut held = self.held.borrow_mut();
@@ -71,7 +72,10 @@ impl ReplicaExporter {
         held.asked_at = router.now();
         match &held.outcome {
             None => ReplicaAnswer::NotYet,
-            Some(Err(reason)) => ReplicaAnswer::Unusable(reason.clone()),
+            Some(Err(error)) if HostExtension::needs_other_build(error) => {
+                ReplicaAnswer::OfOtherBuild(error.to_string())
+            }
+            Some(Err(error)) => ReplicaAnswer::Unusable(error.to_string()),
             Some(Ok(shard)) => match shard.export(request.page, request.offset) {
                 Ok(piece) => ReplicaAnswer::Piece(Replica { end: shard.end, remark: shard.remark.clone() }, piece),
                 Err(Refusal::NotYet) => ReplicaAnswer::NotYet,

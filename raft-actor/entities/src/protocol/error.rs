@@ -470,6 +470,8 @@ pub enum AdminError {
         host: NodeId,
         /// What is wrong with it.
         reason: String,
+        /// Whether its data is intact, and only needs the build that is in charge of it.
+        needs_other_build: bool,
     },
     /// A file or a stream has failed.
     #[error(transparent)]

@@ -209,6 +209,8 @@ pub(crate) struct ReplicaRequest {
 pub(crate) enum ReplicaAnswer {
     NotYet,
     Unusable(String),
+    /// The replica is intact, but only another build may apply its log.
+    OfOtherBuild(String),
     Piece(Replica, ExportedPiece),
 }
 

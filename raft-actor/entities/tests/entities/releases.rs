@@ -450,16 +450,21 @@ async fn salvage_at_a_standby_runs_no_command_of_the_build_in_charge() -> Outcom
     join_all(old.iter().map(EntityHost::shutdown)).await;
 
     let alone = start::<new::Bank>(site.host(3).executable(NEW), &options).await?;
-    let backup = salvage(&alone.admin().with_timeout(PATIENCE)).await?;
+    let backup = match salvage(&alone.admin().with_timeout(PATIENCE)).await {
+        // The standby has fetched the snapshot of a quiet leader meanwhile.
+        Ok(backup) => backup,
+        Err(refusal) => {
+            assert!(refusal.to_string().contains("Start this host with that build"), "{refusal}");
+            alone.shutdown().await;
+            let earlier = start::<old::Bank>(site.host(3).executable(OLD), &options).await?;
+            salvage(&earlier.admin().with_timeout(PATIENCE)).await?
+        }
+    };
     let restored = LocalEntityCluster::<new::Bank>::start(1, options).await?;
     let pieces = futures_util::stream::iter([Ok(backup.into())]);
     let report = restored.admin(1).restore(pieces, std::time::SystemTime::now()).await?.salvage.ok_or("no report")?;
-    if report.shards_lost.is_empty() {
-        // The standby has fetched the snapshot of a quiet leader meanwhile.
-        assert_eq!(restored.node(1).with_timeout(PATIENCE).entity::<new::Account>("ada").ask(Sum).await?, 1);
-    } else {
-        assert!(report.notes[0].contains("another build is in charge"), "{report:?}");
-    }
+    assert!(report.shards_lost.is_empty(), "{report:?}");
+    assert_eq!(restored.node(1).with_timeout(PATIENCE).entity::<new::Account>("ada").ask(Sum).await?, 1);
     Ok(())
 }
 

@@ -23,9 +23,16 @@ pub(super) struct Agreement {
     uniform_at: Option<LogIndex>,
     ask_at: Time,
     rest: Duration,
+    /// The last check that the leader has asked for probably ends before this time.
+    expects_check_until: Time,
 }
 
 impl Agreement {
+    /// Nothing tells the part that a check has ended, so it looks in each turn for a while.
+    pub(super) fn awaits_check(&self, now: Time) -> bool {
+        now < self.expects_check_until
+    }
+
     /// Returns whether all members are known to have one state. Asks for a check if the first switch waits for nothing else.
     pub(super) fn run(
         &mut self,
@@ -46,6 +53,7 @@ impl Agreement {
         if cx.now >= self.ask_at {
             self.rest = (2 * self.rest).min(REST_MAX).max(cx.raft.settings().election_timeout_min());
             self.ask_at = cx.now.after(self.rest.max(digests.cost().unwrap_or_default() * RESTS_PER_DIGEST));
+            self.expects_check_until = cx.now.after(cx.raft.settings().election_timeout_min());
             cx.order(Order::CheckState);
         }
         false

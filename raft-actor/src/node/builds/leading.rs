@@ -30,6 +30,8 @@ pub(super) struct Leading {
     overruns: u32,
     /// The new build has until this time to take over from this leader.
     takeover_until: Time,
+    /// Whether the plan waits for an entry that the leader has appended by itself: its first one, or that of a revision.
+    awaits_log: bool,
     /// The last text that was logged.
     waits_for: Option<String>,
 }
@@ -64,6 +66,11 @@ impl Leading {
         self.phase != Phase::Serving
     }
 
+    /// Nothing tells the part that an entry was applied, so it has to look in each turn.
+    pub(super) fn awaits_log(&self) -> bool {
+        self.awaits_log
+    }
+
     pub(super) fn next_deadline(&self) -> Time {
         if let Phase::Paused { until, .. } = self.phase { until } else { Time::NEVER }
     }
@@ -96,6 +103,7 @@ impl Leading {
         }
         let awaits_takeover = own.duty != Duty::Serves && cx.now < self.takeover_until;
         let knows_charge = cx.raft.log().term_at(known) == Some(cx.raft.term()) || setup.fatal_entry.is_some();
+        self.awaits_log = !knows_charge;
         let mut waits_for = None;
         let mut asks_for_option = false;
         if knows_charge && !awaits_takeover && matches!(self.phase, Phase::Serving | Phase::Paused { .. }) {
@@ -159,6 +167,7 @@ impl Leading {
                 Some(format!("{advice} {option} {value}"))
             }
             Plan::Append(_) if revision < needed_revision => {
+                self.awaits_log = true;
                 Some(format!("the group has yet to rise to revision {needed_revision}"))
             }
             Plan::Append(_) | Plan::Pause(_) if !may_append => {

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Role, SenderObjection, Time};
+use raft_actor_core::{Input, LogIndex, MachineInput, NodeId, Role, Time};
 
 use super::MemberSetup;
 use super::apply::ApplyProgress;
@@ -185,10 +185,6 @@ impl Builds {
         wants_answer: bool,
     ) {
         if !cx.raft.log().configuration().is_member(from) && cx.raft.leader() != Some(from) {
-            return;
-        }
-        // A member of another group with this id knows nothing of our state, so its report must not lead to a switch.
-        if cx.raft.objection_to(from) == Some(SenderObjection::OtherFounding) {
             return;
         }
         if let Some(leader) = &report.leader
@@ -367,7 +363,8 @@ impl Builds {
         let is_asking = is_asking || adoption.is_pending || counts_serving_voters;
         // A quiescent group has few turns, and one of them wakes it.
         let is_dormant = cx.raft.is_quiescent() && !self.is_busy(cx);
-        self.is_watching = self.is_busy(cx) || (is_dormant && self.setup.is_active());
+        let awaits_log = self.leading.awaits_log() || self.agreement.awaits_check(cx.now);
+        self.is_watching = self.is_busy(cx) || awaits_log || (is_dormant && self.setup.is_active());
         if condition != cx.condition.builds {
             cx.order(Order::SetBuildCondition(Box::new(condition)));
         }

@@ -25,8 +25,10 @@ pub(super) struct Reports {
     sent: Option<Report>,
     ask_at: Time,
     lifetime: Duration,
-    /// Since when the group is quiescent, and this member's report is the same.
-    quiescent_since: Option<Time>,
+    is_quiescent: bool,
+    /// When this member's report last changed. The intervals cannot grow with the time of quiescence instead, because that ends at
+    /// each of the leader's rare heartbeats.
+    changed_at: Time,
 }
 
 struct Received {
@@ -55,15 +57,15 @@ impl Reports {
     pub(super) fn new(settings: &Settings) -> Self {
         let lifetime = settings.election_timeout_min();
         let (received, askers) = Default::default();
-        Self { received, askers, sent: None, ask_at: Time::ZERO, lifetime, quiescent_since: None }
+        Self { received, askers, sent: None, ask_at: Time::ZERO, lifetime, is_quiescent: false, changed_at: Time::ZERO }
     }
 
     /// Keeps the reports that count while the group is quiescent. Afterwards, their senders get the usual time to repeat them.
     pub(super) fn follow_quiescence(&mut self, now: Time, is_quiescent: bool) {
-        if is_quiescent == self.quiescent_since.is_some() {
+        if is_quiescent == self.is_quiescent {
             return;
         }
-        self.quiescent_since = is_quiescent.then_some(now);
+        self.is_quiescent = is_quiescent;
         if !is_quiescent {
             self.ask_at = Time::ZERO;
         }
@@ -74,14 +76,16 @@ impl Reports {
     }
 
     fn expiry(&self, now: Time) -> Time {
-        if self.quiescent_since.is_some() { Time::NEVER } else { now.after(self.lifetime) }
+        if self.is_quiescent { Time::NEVER } else { now.after(self.lifetime) }
     }
 
     /// Returns how long a member that asks waits before it asks again.
     fn interval(&self, now: Time) -> Duration {
         let usual = self.lifetime / QUESTIONS_PER_LIFETIME;
-        let Some(since) = self.quiescent_since else { return usual };
-        (now.since(since) / QUIESCENT_SHARE).min(QUIESCENT_INTERVAL_MAX).max(usual)
+        if !self.is_quiescent {
+            return usual;
+        }
+        (now.since(self.changed_at) / QUIESCENT_SHARE).min(QUIESCENT_INTERVAL_MAX).max(usual)
     }
 
     pub(super) fn add(&mut self, now: Time, from: NodeId, report: Report, commit: LogIndex, wants_answer: bool) {
@@ -146,8 +150,8 @@ impl Reports {
     /// report. Returns when to call this again.
     pub(super) fn send(&mut self, cx: &PartContext<'_>, own: Report, is_active: bool, is_asking: bool) -> Time {
         let has_changed = self.sent.as_ref() != Some(&own);
-        if has_changed && self.quiescent_since.is_some() {
-            self.quiescent_since = Some(cx.now);
+        if has_changed {
+            self.changed_at = cx.now;
             self.ask_at = self.ask_at.min(cx.now.after(self.interval(cx.now)));
         }
         let is_due = is_asking && cx.now >= self.ask_at;

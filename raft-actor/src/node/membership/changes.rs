@@ -6,6 +6,7 @@
 //! that has the entry can see from its own log how the change proceeds. So the caller learns the outcome even if
 //! another node leads by then.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use super::successors::Successors;
 use crate::callers::Failure;
 use crate::envelope::codec::CONFIGURATION_BYTES_MAX;
 use crate::envelope::{Forward, ForwardError};
+use crate::executable::PeerExecutables;
 use crate::handle::{ChangeMembership, ChangePurpose, MembershipError, Responder, StopReason, decode_request};
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
@@ -83,6 +85,7 @@ pub(crate) struct Changes {
     begun: Vec<(LogPosition, Box<Change>)>,
     /// Which voters could lead in place of one that is to be stopped.
     pub(in crate::node) successors: Successors,
+    executables: Arc<PeerExecutables>,
 }
 
 impl Changes {
@@ -123,8 +126,8 @@ impl Changes {
 }
 
 impl Part for Changes {
-    fn from_setup(_: &MemberSetup) -> Self {
-        Self::default()
+    fn from_setup(setup: &MemberSetup) -> Self {
+        Self { executables: Arc::clone(&setup.executables), ..Self::default() }
     }
 
     fn next_deadline(&self, cx: &PartContext<'_>) -> Time {
@@ -263,7 +266,7 @@ impl Changes {
             ChangePurpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
             // Standbys cannot go on without the last voter that has the build in charge.
             ChangePurpose::Change(_)
-                if cx.can_serve() && change.wanted.voters.is_subset(&cx.condition.builds.standbys) =>
+                if cx.can_serve() && change.wanted.voters.iter().all(|voter| self.would_stand_by(cx, *voter)) =>
             {
                 presence.and_then(|presence| {
                     presence.leaves_a_leader(&latest.voters, cx.node(), |voter| Some(voter == cx.node()))
@@ -287,6 +290,14 @@ impl Changes {
             }
         }
         None
+    }
+
+    /// Returns whether a node is a standby, or will be one as a member. The latter is known of each node that has connected, as
+    /// one does that waits to be added.
+    fn would_stand_by(&self, cx: &PartContext<'_>, node: NodeId) -> bool {
+        let builds = &cx.condition.builds;
+        let is_new = !cx.raft.log().configuration().is_member(node);
+        builds.standbys.contains(&node) || (builds.is_on && is_new && self.executables.other_than_own(node).is_some())
     }
 
     /// Handles the consensus core's decision to begin or refuse the membership change that was just requested.

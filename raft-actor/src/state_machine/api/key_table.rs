@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 /// A page is split when it is larger. Each change copies its page.
 const PAGE_BYTES_MAX: usize = 3 << 10;
+/// A page that is filled at once ends at this size, which leaves space for further keys.
+const FILLED_PAGE_BYTES: usize = PAGE_BYTES_MAX * 3 / 4;
 /// A record has the key, its end (u64), and a length (u8) for each of its three parts, which follow.
 const HEAD_BYTES: usize = 16 + 8 + 3;
 /// A part of this length or more is kept apart, and its record has this length.
@@ -75,6 +77,25 @@ const RESPONSE: usize = 0;
 
 fn inline_length(length: u8) -> usize {
     if length == LARGE { 0 } else { length.into() }
+}
+
+impl<'a> FirstUse<'a> {
+    /// Returns the parts in the order of a record.
+    fn parts(&self) -> [&'a [u8]; 3] {
+        [self.response, self.command, self.hash]
+    }
+}
+
+/// Appends the record of a key, which lacks the large parts.
+fn write_record(key: [u8; 16], first: FirstUse<'_>, out: &mut Vec<u8>) {
+    let lengths = first.parts().map(|part| u8::try_from(part.len()).unwrap_or(LARGE));
+    out.reserve(HEAD_BYTES + lengths.map(inline_length).iter().sum::<usize>());
+    out.put_slice(&key);
+    out.put_u64_le(first.ends_ms);
+    out.put_slice(&lengths);
+    for (part, length) in first.parts().into_iter().zip(lengths) {
+        out.put_slice(&part[..inline_length(length)]);
+    }
 }
 
 fn records(mut page: &[u8]) -> impl Iterator<Item = Record<'_>> {
@@ -167,18 +188,50 @@ impl KeyTable {
 
     /// Adds or replaces a key.
     pub fn insert(&mut self, key: [u8; 16], first: FirstUse<'_>) {
-        let parts = [first.response, first.command, first.hash];
-        let lengths = parts.map(|part| u8::try_from(part.len()).unwrap_or(LARGE));
-        let [response, command, hash] = [0, 1, 2].map(|at| &parts[at][..inline_length(lengths[at])]);
-        let record = [&key, &first.ends_ms.to_le_bytes()[..], &lengths, response, command, hash].concat();
+        let mut record = Vec::new();
+        write_record(key, first, &mut record);
         self.replace(key, &record);
-        for (at, part) in parts.into_iter().enumerate().filter(|(at, _)| lengths[*at] == LARGE) {
-            self.large.insert((first.ends_ms, key, at), part.into());
+        self.account_for(Record(&record), first);
+    }
+
+    /// Adds or replaces many keys. Those that follow all others fill whole pages, so keys in ascending order take little time.
+    pub(crate) fn insert_all<'a>(&mut self, keys: impl IntoIterator<Item = ([u8; 16], FirstUse<'a>)>) {
+        let mut greatest = self.pages.get_max().and_then(|(_, page)| records(page).last()).map(Record::key);
+        let mut page = Vec::new();
+        for (key, first) in keys {
+            let follows_all = Some(key) > greatest;
+            if !follows_all || page.len() >= FILLED_PAGE_BYTES {
+                self.add_page(&page);
+                page.clear();
+            }
+            if follows_all {
+                let begin = page.len();
+                write_record(key, first, &mut page);
+                self.account_for(Record(&page[begin..]), first);
+                greatest = Some(key);
+            } else {
+                self.insert(key, first);
+            }
+        }
+        self.add_page(&page);
+    }
+
+    /// Counts a new record, and keeps its large parts.
+    fn account_for(&mut self, record: Record<'_>, first: FirstUse<'_>) {
+        for (at, part) in first.parts().into_iter().enumerate().filter(|(at, _)| record.length(*at) == LARGE) {
+            self.large.insert((first.ends_ms, record.key(), at), part.into());
             self.large_bytes += part.len() as u64 + LARGE_OVERHEAD_BYTES;
         }
         self.count += 1;
-        self.lasting_bytes += Record(&record).size();
+        self.lasting_bytes += record.size();
         self.response_bytes += first.response.len() as u64;
+    }
+
+    /// Adds a page, unless it is empty.
+    fn add_page(&mut self, page: &[u8]) {
+        let Some(listed) = listing(page) else { return };
+        self.ends.insert(listed);
+        self.pages.insert(listed.1, page.into());
     }
 
     /// Removes a key, if the table has it.
@@ -206,10 +259,8 @@ impl KeyTable {
             self.ends.remove(&listed);
             self.pages.remove(&listed.1);
         }
-        for (listed, page) in [halves.0, halves.1].into_iter().filter_map(|page| Some((listing(page)?, page))) {
-            self.ends.insert(listed);
-            self.pages.insert(listed.1, page.into());
-        }
+        self.add_page(halves.0);
+        self.add_page(halves.1);
     }
 
     fn erase(&mut self, part: (u64, [u8; 16], usize)) {
@@ -282,14 +333,16 @@ impl KeyTable {
     /// Adds [exported](Self::export) keys. Returns `None` if they are malformed.
     #[must_use]
     pub fn import(&mut self, mut exported: &[u8]) -> Option<()> {
+        let mut keys = Vec::new();
         while !exported.is_empty() {
             let key = exported.split_off(..16)?.try_into().ok()?;
             let ends_ms = exported.try_get_u64_le().ok()?;
             let [hash, command, response] = [(); 3].map(|()| {
                 rmp::decode::read_int(&mut exported).ok().and_then(|length: usize| exported.split_off(..length))
             });
-            self.insert(key, FirstUse { ends_ms, hash: hash?, command: command?, response: response? });
+            keys.push((key, FirstUse { ends_ms, hash: hash?, command: command?, response: response? }));
         }
+        self.insert_all(keys);
         Some(())
     }
 }

@@ -6,7 +6,7 @@ use std::pin::Pin;
 
 use raft_actor_core::SnapshotMeta;
 
-use super::background::{Priority, run_at_low_priority};
+use super::background::{Priority, run_at_low_priority, start_in_background};
 use super::guard::skipped_fields::while_loading;
 use super::migrating::{ForeignLoad, migrate};
 use super::sessions::Sessions;
@@ -84,7 +84,7 @@ pub(crate) fn check<S: StateMachine>(saved: &mut dyn io::Read) -> Result<(), Sna
         return Ok(());
     }
     let action = "read back";
-    let checked = || Sessions::load(saved).and_then(|_| S::check_saved(&mut OwnSchema::of::<S>().open(saved)?));
+    let checked = || Sessions::check(saved).and_then(|()| S::check_saved(&mut OwnSchema::of::<S>().open(saved)?));
     match contain_panic(checked) {
         Ok(checked) => checked.map_err(|source| SnapshotError::Machine { action, source }),
         Err(panic) => Err(panicked(action, &*panic)),
@@ -137,7 +137,7 @@ pub(crate) fn confirm_loaded(
 /// Loads the state of a snapshot into a new state machine, without any of the checks of [`load`]. Fails for another schema.
 pub(crate) fn preload<S: StateMachine>(body: &mut dyn io::Read) -> io::Result<LoadedState> {
     let load = S::loader_of_new_state().ok_or(io::ErrorKind::Unsupported)?;
-    Sessions::load(body)?;
+    Sessions::skip(body)?;
     let body = &mut OwnSchema::of::<S>().open(body)?;
     let (state, unread) = while_loading(|| load(body));
     Ok(Box::new((state?, unread)))
@@ -206,18 +206,24 @@ pub(crate) fn load_past<S: StateMachine>(
     }
 }
 
-fn load_or_take<S: Snapshot>(
+fn load_or_take<S: StateMachine>(
     machine: &mut S,
     body: &mut dyn io::Read,
     preloaded: Option<Box<(S, Unread)>>,
 ) -> io::Result<Unread> {
     if let Some(preloaded) = preloaded {
         let (state, unread) = *preloaded;
-        *machine = state;
+        let replaced = std::mem::replace(machine, state);
+        // Only a large state is preloaded. To free the old one would take a seventh as long again, while a switch pauses the writes.
+        free_in_background(Box::new(replaced));
         return Ok(unread);
     }
     let (loaded, unread) = while_loading(|| machine.load(body));
     loaded.map(|()| unread)
+}
+
+fn free_in_background(state: Box<dyn Send>) {
+    start_in_background(Box::new(move || drop(state)));
 }
 
 /// Loads a state, and returns whether the state machine saves the same again.

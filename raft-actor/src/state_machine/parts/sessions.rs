@@ -8,15 +8,13 @@
 //! still while there is no leader, so that no client is forgotten because the cluster was down.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::builds::Charge;
-use crate::encoding::encode_to_vec;
-use crate::encoding::{accounted_answer_size, decode_record};
+use crate::encoding::accounted_answer_size;
 use crate::history::{HistoryId, IndexGaps};
 use crate::state_machine::api::key_table::KeyTable;
 use crate::state_machine::api::variants::AppliedVariants;
@@ -29,6 +27,7 @@ mod erase;
 mod evicted;
 mod keys;
 mod old_rules;
+mod saved;
 mod shared;
 mod trials;
 
@@ -137,62 +136,6 @@ pub(crate) enum DuplicateCheck {
     /// The client or the answer is forgotten, so the command may have been applied before. It must not be applied now.
     /// Neither must a command of an ordered session that comes too early.
     Forgotten,
-}
-
-/// The sessions, as a snapshot stores them.
-#[derive(Serialize)]
-struct SessionsToSave<'a> {
-    time_ms: u64,
-    /// The version of commands that the group uses. Builds that do not know this field refuse the snapshot, because its
-    /// file has another format version.
-    #[serde(skip_serializing_if = "is_zero")]
-    version: u32,
-    /// The revision, which is protected like the version.
-    #[serde(skip_serializing_if = "is_zero")]
-    revision: u32,
-    /// Earlier builds skip this field.
-    #[serde(skip_serializing_if = "AppliedVariants::is_empty")]
-    variants: &'a AppliedVariants,
-    clients: &'a BTreeMap<String, Arc<ClientSession>>,
-    /// The evicted clients. Earlier builds do not know this field, and skip it when they read a snapshot.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    evicted: &'a BTreeMap<u64, u64>,
-    #[serde(skip_serializing_if = "IndexGaps::is_empty")]
-    gaps: &'a IndexGaps,
-    #[serde(skip_serializing_if = "HistoryId::is_unnamed")]
-    history: HistoryId,
-    #[serde(skip_serializing_if = "keys::is_empty", with = "keys")]
-    keys: &'a KeyTable,
-    /// The revision keeps earlier builds from skipping this field and the next.
-    #[serde(skip_serializing_if = "Charge::is_unset")]
-    charge: &'a Charge,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    calendar: Option<&'a Calendar>,
-}
-
-/// The sessions, as they are read from a snapshot.
-#[derive(Deserialize)]
-struct SavedSessions {
-    time_ms: u64,
-    #[serde(default)]
-    version: u32,
-    #[serde(default)]
-    revision: u32,
-    #[serde(default)]
-    variants: AppliedVariants,
-    clients: BTreeMap<String, Arc<ClientSession>>,
-    #[serde(default)]
-    evicted: BTreeMap<u64, u64>,
-    #[serde(default)]
-    gaps: IndexGaps,
-    #[serde(default)]
-    history: HistoryId,
-    #[serde(default, with = "keys")]
-    keys: KeyTable,
-    #[serde(default)]
-    charge: Charge,
-    #[serde(default)]
-    calendar: Option<Arc<Calendar>>,
 }
 
 impl AsMut<AppliedVariants> for Sessions {
@@ -417,7 +360,7 @@ impl Sessions {
             }
             SessionKey::Evicted(hash) => self.evicted.all().get(hash).copied().map(SessionValue::Evicted),
             SessionKey::Idempotency(key) => {
-                self.keys.get(*key).map(|first| SessionValue::Idempotency(keys::encode(&[], first)))
+                self.keys.get(*key).map(|first| SessionValue::Idempotency(keys::encode(first)))
             }
         }
     }
@@ -457,7 +400,7 @@ impl Sessions {
     pub(crate) fn from_records(time_ms: u64, stored: BTreeMap<SessionKey, SessionValue>) -> Option<Self> {
         let mut clients = BTreeMap::new();
         let mut evicted = BTreeMap::new();
-        let mut keys = KeyTable::default();
+        let mut stored_keys = Vec::new();
         // All clients come before the answers, because their keys sort first.
         for (key, value) in stored {
             match (key, value) {
@@ -471,7 +414,8 @@ impl Sessions {
                     evicted.insert(hash, ends_ms);
                 }
                 (SessionKey::Idempotency(key), SessionValue::Idempotency(first)) => {
-                    keys.insert(key, keys::decode(&first)?)
+                    keys::decode(&first)?;
+                    stored_keys.push((key, first));
                 }
                 (
                     SessionKey::Client(_)
@@ -482,6 +426,8 @@ impl Sessions {
                 ) => return None,
             }
         }
+        let mut keys = KeyTable::default();
+        keys.insert_all(stored_keys.iter().filter_map(|(key, first)| Some((*key, keys::decode(first)?))));
         Some(Self { keys, ..Self::from_clients(time_ms, clients, evicted) })
     }
 
@@ -518,53 +464,6 @@ impl Sessions {
             calendar: self.calendar.clone(),
         }
     }
-
-    /// Writes the sessions to a snapshot, before the state machine's part: their length (u64, little-endian), then
-    /// MessagePack.
-    pub(crate) fn save(&self, out: &mut dyn Write) -> io::Result<()> {
-        let Self { time_ms, version, revision, history, .. } = *self;
-        let Self { variants, clients, gaps, keys, charge, .. } = self;
-        let evicted = self.evicted.all();
-        let calendar = self.calendar.as_deref();
-        let saving = SessionsToSave {
-            time_ms,
-            version,
-            revision,
-            variants,
-            clients,
-            evicted,
-            gaps,
-            history,
-            keys,
-            charge,
-            calendar,
-        };
-        let saved = encode_to_vec(&saving);
-        let saved = saved.map_err(io::Error::other)?;
-        out.write_all(&(saved.len() as u64).to_le_bytes())?;
-        out.write_all(&saved)
-    }
-
-    /// Reads past the sessions in a snapshot, and keeps none of them in memory.
-    pub(crate) fn skip(input: &mut dyn Read) -> io::Result<()> {
-        let mut length = [0; 8];
-        input.read_exact(&mut length)?;
-        let length = u64::from_le_bytes(length);
-        let skipped = io::copy(&mut input.take(length), &mut io::sink())?;
-        if skipped == length { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
-    }
-
-    /// Reads the sessions from a snapshot, exactly as many bytes as [`save`](Self::save) wrote.
-    pub(crate) fn load(input: &mut dyn Read) -> io::Result<Self> {
-        let mut length = [0; 8];
-        input.read_exact(&mut length)?;
-        let mut saved = Vec::new();
-        input.take(u64::from_le_bytes(length)).read_to_end(&mut saved)?;
-        let saved: SavedSessions = decode_record(&saved).map_err(io::Error::other)?;
-        let SavedSessions { version, revision, variants, gaps, history, keys, charge, calendar, .. } = saved;
-        let of_clients = Self::from_clients(saved.time_ms, saved.clients, saved.evicted);
-        Ok(Self { version, revision, variants, gaps, history, keys, charge, calendar, ..of_clients })
-    }
 }
 
 impl ClientSession {
@@ -584,10 +483,6 @@ fn record_changed_key(changed: &mut Option<BTreeSet<SessionKey>>, key: impl FnOn
     if let Some(changed) = changed {
         changed.insert(key());
     }
-}
-
-fn is_zero(version: &u32) -> bool {
-    *version == 0
 }
 
 fn size(answer: &Bytes) -> u64 {

@@ -174,7 +174,7 @@ impl<S: StateMachine> Guarded for MachineState<S> {
     fn digest_of_saved(&self, body: &mut dyn Read) -> Option<io::Result<Digest>> {
         let load = S::loader_of_new_state()?;
         let digest = || {
-            Sessions::load(body)?;
+            Sessions::skip(body)?;
             Ok(Digest::of_machine(&load(&mut OwnSchema::of::<S>().open(body)?)?))
         };
         Some(catch_panic(digest).flatten())

@@ -6,7 +6,8 @@ use std::sync::Mutex;
 use raft_actor::consensus::{Effect, Input, Raft};
 use raft_actor::envelope::Envelope;
 use raft_actor::internal::observer::Observer;
-use raft_actor::{DesiredMembership, GroupId, GroupOptions};
+use raft_actor::log_storage::MemoryLog;
+use raft_actor::{DesiredMembership, GroupId, GroupOptions, MembershipError};
 
 use super::*;
 
@@ -141,7 +142,7 @@ impl Observer for SentMessages {
 }
 
 #[test]
-fn idle_groups_beside_a_canary_send_a_tenth_of_the_messages() {
+fn idle_groups_stay_quiescent_beside_a_canary() {
     in_virtual_time(async {
         let site = Site::new(3);
         let sent = Arc::new(SentMessages::default());
@@ -154,9 +155,9 @@ fn idle_groups_beside_a_canary_send_a_tenth_of_the_messages() {
             site.clock.sleep(Duration::from_secs(1)).await;
             assert!(hosts[2].are_ready_standbys());
         }
-        // A group that is awake sends about 90 messages a second. The members of a quiescent one only ask for reports, and less often.
+        // A group that is awake sends about 90 messages a second. A quiescent one wakes for one check, and its members rarely ask for reports.
         let counts = sent.0.lock().expect("no test panics with it").clone();
-        assert!(counts.values().all(|count| *count <= 300 * 90 / 10), "{counts:?}");
+        assert!(counts.values().all(|count| *count <= 300 * 90 / 25), "{counts:?}");
 
         hosts[2].pay(2).await;
         assert!(hosts[2].are_ready_standbys());
@@ -182,6 +183,10 @@ fn group_moves_onto_hosts_with_another_build() {
         old[0].pay(1).await;
         let new = join_all([4, 5].map(|id| Tills::start(first(id).join().executable(NEW), 3))).await;
         let moved = &old[0].members[0];
+        site.clock.sleep(SETTLING).await;
+        let only_new = DesiredMembership::of_voters([4, 5]).address(4, "local:4").address(5, "local:5");
+        let refusal = moved.change_membership(only_new).await.expect_err("no voter could serve afterwards");
+        assert!(matches!(refusal, MembershipError::MajorityAtRisk { .. }), "{refusal}");
         for (voters, added) in [([1, 2, 4], 4), ([1, 4, 5], 5)] {
             let wanted = DesiredMembership::of_voters(voters).address(added, format!("local:{added}"));
             moved.change_membership(wanted).await.expect("a standby catches up");
@@ -189,5 +194,30 @@ fn group_moves_onto_hosts_with_another_build() {
         wait_until(|| new.iter().all(|tills| is_in_charge(&tills.members[0]))).await;
         assert_eq!(new[0].members[0].sum().await.expect("the new build serves"), 1);
         assert!(is_in_charge(&old[0].members[1]), "the other groups stay with the old build");
+    });
+}
+
+#[test]
+fn group_in_memory_opens_again_after_its_first_switch() {
+    in_virtual_time(async {
+        let site = Site::new(1);
+        let tills = Tills::start(site.host(1, OLD).in_memory(), 1).await;
+        wait_until(|| tills.are_in_charge()).await;
+        tills.pay(1).await;
+        site.clock.sleep(SETTLING).await;
+        tills.members[0].shutdown().await;
+        let again =
+            tills.host.open_group(1, Till::default(), GroupOptions::default()).await.expect("it has its snapshot");
+        assert_eq!(again.sum().await.expect("it leads"), 1);
+    });
+}
+
+#[test]
+fn storage_without_durable_snapshots_is_refused() {
+    in_virtual_time(async {
+        let site = Site::new(1);
+        let host = site.host(1, OLD).log_storage(MemoryLog::new());
+        let refusal = host.start(Till::default()).await.expect_err("a restart would find a log without its snapshot");
+        assert!(refusal.to_string().contains("Use data_dir. Or call allow_mixed_builds()"), "{refusal}");
     });
 }

@@ -170,16 +170,18 @@ impl Export {
             page,
             offset,
         };
-        let reason = match router.ask_host(host, HostRequest::Salvage(request), *timeout).await {
+        let answer = router.ask_host(host, HostRequest::Salvage(request), *timeout).await;
+        let needs_other_build = matches!(answer, Ok(ReplicaAnswer::OfOtherBuild(_)));
+        let reason = match answer {
             Ok(ReplicaAnswer::NotYet) => return Ok(None),
             Ok(ReplicaAnswer::Piece(reached, exported)) if end.is_none_or(|end| end == reached.end) => {
                 return Ok(Some((Some(reached), exported)));
             }
             Ok(ReplicaAnswer::Piece(..)) => "it has changed since the salvage began; repeat that".to_owned(),
-            Ok(ReplicaAnswer::Unusable(reason)) => reason,
+            Ok(ReplicaAnswer::Unusable(reason) | ReplicaAnswer::OfOtherBuild(reason)) => reason,
             Err(NoAnswer::OlderBuild) => return Err(AdminError::OlderBuild { host }),
             Err(NoAnswer::Silent) => return Err(AdminError::HostIsSilent { host }),
         };
-        Err(AdminError::UnusableReplica { shard, host, reason: format!("{reason:.500}") })
+        Err(AdminError::UnusableReplica { shard, host, reason: format!("{reason:.500}"), needs_other_build })
     }
 }

@@ -36,7 +36,8 @@ impl EntityAdmin {
     /// delivers them again.
     ///
     /// # Errors
-    /// If no host knows the shards, a host with a replica stops answering, or a shard recovers or fails meanwhile.
+    /// If no host knows the shards, a host with a replica stops answering, or a shard recovers or fails meanwhile. Also if
+    /// only another build can read the replicas of a shard.
     pub async fn salvage(&self) -> Result<BoxStream<'static, Result<Bytes, AdminError>>, AdminError> {
         let findings = self.survey_for_salvage().await?;
         let view = findings.judge(&self.router);
@@ -153,17 +154,27 @@ async fn best_replica(
         .await
     {
         Ok(page) => Ok(Ok((page.replica, is_sound(host), host))),
-        Err(error @ AdminError::UnusableReplica { .. }) => Ok(Err(error.to_string())),
+        Err(error @ AdminError::UnusableReplica { .. }) => Ok(Err(error)),
         Err(error) => Err(error),
     };
     let mut best = None;
+    let mut of_other_build = None;
     for outcome in try_join_all(holders.into_iter().map(try_replica)).await? {
         match outcome {
             Ok(replica) => best = best.max(Some(replica)),
-            Err(reason) => report.notes.push(reason),
+            Err(error) => {
+                report.notes.push(error.to_string());
+                if matches!(error, AdminError::UnusableReplica { needs_other_build: true, .. }) {
+                    of_other_build = Some(error);
+                }
+            }
         }
     }
     let Some((Some(Replica { end, remark }), is_sound, host)) = best else {
+        // The shard is not lost, so no backup may lack it.
+        if let Some(error) = of_other_build {
+            return Err(error);
+        }
         report.shards_lost.push(shard);
         return Ok(Source::Lost);
     };

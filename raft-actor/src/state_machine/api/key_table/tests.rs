@@ -43,6 +43,28 @@ fn table_agrees_with_a_map() {
 }
 
 #[test]
+fn keys_in_bulk_give_the_table_of_single_keys() {
+    let first = |number: u64| {
+        let response = &TEXT[..number as usize % TEXT.len()];
+        FirstUse { ends_ms: number * 7 % 1_000, hash: b"hash", command: b"", response }
+    };
+    // The keys ascend, go back into the table, and repeat the greatest one.
+    let numbers = (100..900).chain(50..150).chain([899, 900, 900]).chain(950..1_000_u128);
+    let keys = Vec::from_iter(numbers.zip(0..).map(|(key, number)| (key.to_be_bytes(), first(number))));
+    let mut single = KeyTable::default();
+    keys.iter().for_each(|(key, first)| single.insert(*key, *first));
+    let mut bulk = KeyTable::default();
+    keys.chunks(500).for_each(|chunk| bulk.insert_all(chunk.iter().copied()));
+
+    let sizes = |table: &KeyTable| (table.count(), table.bytes(), table.response_bytes(), table.usage_at(500));
+    assert_eq!((&bulk, sizes(&bulk)), (&single, sizes(&single)));
+    assert!(keys.iter().all(|(key, _)| bulk.get(*key) == single.get(*key)));
+    assert!(bulk.pages.values().all(|page| page.len() <= PAGE_BYTES_MAX));
+    keys.iter().for_each(|(key, _)| bulk.remove(*key));
+    assert_eq!((bulk.bytes(), bulk.pages.len(), bulk.ends.len()), (0, 0, 0));
+}
+
+#[test]
 fn export_keeps_its_format_and_mutations_never_panic() {
     let mut table = KeyTable::default();
     table.insert([b'k'; 16], FirstUse { ends_ms: 9, hash: b"", command: b"pay", response: b"ok" });

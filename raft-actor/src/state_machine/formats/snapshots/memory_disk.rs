@@ -11,7 +11,7 @@ use crate::log_storage::disk::{Disk, DiskFile, Lock, NoLock};
 /// A disk in memory that never fails. It has one flat set of file names, every directory exists, and everything is
 /// durable at once.
 #[derive(Debug, Default)]
-pub(super) struct MemoryDisk {
+pub(crate) struct MemoryDisk {
     files: Mutex<LiteMap<PathBuf, MemoryFile>>,
 }
 
@@ -19,6 +19,9 @@ pub(super) struct MemoryDisk {
 struct MemoryFile(Arc<RwLock<Vec<u8>>>);
 
 impl MemoryDisk {
+    /// The directory of the snapshots, as messages name it.
+    pub(crate) const DIRECTORY: &str = "snapshots";
+
     fn files(&self) -> MutexGuard<'_, LiteMap<PathBuf, MemoryFile>> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }

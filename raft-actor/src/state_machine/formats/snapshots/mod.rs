@@ -51,6 +51,7 @@ pub(crate) use format::{
 pub(crate) use id::SnapshotId;
 pub(crate) use id::{APPLY_NOTE_FILE, APPLY_RECORD_FILE, STATE_RECORD_FILE, STOP_STATE_FILE};
 pub(crate) use inspect::{FoundSnapshot, list_snapshots};
+pub(crate) use memory_disk::MemoryDisk;
 pub(crate) use partial::{PartialSnapshot, ReceivedSnapshot};
 pub(crate) use pipe::{PipeReader, pipe, write_snapshot};
 pub(crate) use preload::LoadedState;

@@ -66,7 +66,25 @@ impl SnapshotStore {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::log_storage::disk::Disk;
+    use crate::state_machine::snapshots::MemoryDisk;
+
+    #[test]
+    fn file_has_its_documented_bytes() {
+        let disk = MemoryDisk::default();
+        let directory = Path::new(MemoryDisk::DIRECTORY);
+        let time = SaveTime { took: Duration::from_millis(2_500), size_bytes: 100 << 20 };
+        time.store(&disk, directory, FILE).unwrap();
+        let path = directory.join("save-time");
+        let bytes = b"raft-sv\n\x82\xa4took\x82\xa4secs\x02\xa5nanos\xce\x1d\xcd\x65\x00\xaasize_bytes\xce\x06\x40\x00\x00\x66\xb4\x30\x89";
+        let mut stored = [0; 100];
+        let length = disk.open(&path).unwrap().read_at(&mut stored, 0).unwrap();
+        assert_eq!(&stored[..length], bytes);
+        assert_eq!(SaveTime::read(&disk, &path).unwrap(), Some(time));
+    }
 
     #[test]
     fn time_follows_the_size_of_large_snapshots_only() {

@@ -226,7 +226,7 @@ impl SnapshotStore {
 
     /// Creates a store in memory, for a host that keeps no data on disk.
     pub(crate) fn in_memory(group: GroupId) -> Self {
-        let directory = Path::new("snapshots");
+        let directory = Path::new(MemoryDisk::DIRECTORY);
         Self::new(Arc::new(MemoryDisk::default()), directory, group, None, IncomingSnapshots::default())
     }
 

@@ -108,7 +108,7 @@ impl<'a> Reference<'a> {
         let file = machine.snapshots().open_stop_state(id).ok()?;
         let mut body = machine.snapshots().body(&file);
         let mut copy = machine.state().copy()?;
-        Sessions::load(&mut body).ok()?;
+        Sessions::skip(&mut body).ok()?;
         copy.read_state(&mut machine.state().schema().open(&mut body).ok()?).ok()?;
         copy.compared_digest().compute(&|| true).ok()
     }

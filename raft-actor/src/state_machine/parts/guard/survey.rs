@@ -35,7 +35,7 @@ pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, 
 /// Like [`survey`], for a file in the format of a snapshot.
 pub(crate) fn survey_snapshot(state: &dyn AnyState, snapshot: &SnapshotFile, unread: &Unread) -> Dropped {
     let mut body = snapshot.body();
-    match Sessions::load(&mut body).and_then(|_| state.schema().open(&mut body)) {
+    match Sessions::skip(&mut body).and_then(|()| state.schema().open(&mut body)) {
         Ok(mut saved) => survey(state, &mut saved, unread),
         Err(_) => Dropped { fields: unread.skipped.clone(), lacks_fields: false },
     }

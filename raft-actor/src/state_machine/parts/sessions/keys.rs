@@ -9,7 +9,7 @@
 use bytes::{Buf, Bytes};
 use serde::de::Error as _;
 use serde::ser::SerializeSeq;
-use serde::{Deserialize, Deserializer, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{SessionKey, Sessions, old_rules, record_changed_key};
 use crate::callers::Refusal;
@@ -20,9 +20,17 @@ use crate::state_machine::formats::snapshots::{SNAPSHOT_FORMAT_WITH_KEYS, format
 /// What the records of a state machine on disk count for each key, in addition to its response.
 pub(super) const STORED_KEY_BYTES: u64 = 160;
 
-/// Returns the stored form, after `prefix`.
-pub(super) fn encode(prefix: &[u8], first: FirstUse<'_>) -> Bytes {
-    [prefix, &first.ends_ms.to_le_bytes(), first.hash, first.response].concat().into()
+/// Returns the stored form.
+pub(super) fn encode(first: FirstUse<'_>) -> Bytes {
+    let mut stored = Vec::with_capacity(8 + first.hash.len() + first.response.len());
+    write_stored(first, &mut stored);
+    stored.into()
+}
+
+fn write_stored(first: FirstUse<'_>, out: &mut Vec<u8>) {
+    out.extend_from_slice(&first.ends_ms.to_le_bytes());
+    out.extend_from_slice(first.hash);
+    out.extend_from_slice(first.response);
 }
 
 pub(super) fn decode(mut stored: &[u8]) -> Option<FirstUse<'_>> {
@@ -37,18 +45,37 @@ pub(super) fn is_empty(table: &KeyTable) -> bool {
 
 pub(super) fn serialize<S: Serializer>(table: &KeyTable, serializer: S) -> Result<S::Ok, S::Error> {
     let mut list = serializer.serialize_seq(Some(table.count() as usize))?;
-    table.iter_from([0; 16]).try_for_each(|(key, first)| list.serialize_element(&encode(&key, first)))?;
+    let mut saved = Vec::new();
+    for (key, first) in table.iter_from([0; 16]) {
+        saved.clear();
+        saved.extend_from_slice(&key);
+        write_stored(first, &mut saved);
+        list.serialize_element(&SavedKey(&saved))?;
+    }
     list.end()
 }
 
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<KeyTable, D::Error> {
-    let mut table = KeyTable::default();
-    for saved in Vec::<Bytes>::deserialize(deserializer)? {
-        let parts = saved.split_first_chunk().and_then(|(key, rest)| Some((*key, decode(rest)?)));
-        let (key, first) = parts.ok_or_else(|| D::Error::custom("an idempotency key is too short"))?;
-        table.insert(key, first);
+/// A key and its stored form, as a snapshot has them. One that was read is long enough for both.
+pub(super) struct SavedKey<'a>(&'a [u8]);
+
+impl<'a> SavedKey<'a> {
+    pub(super) fn split(&self) -> Option<([u8; 16], FirstUse<'a>)> {
+        let (key, stored) = self.0.split_first_chunk()?;
+        Some((*key, decode(stored)?))
     }
-    Ok(table)
+}
+
+impl Serialize for SavedKey<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
+    }
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for SavedKey<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let saved = Self(Deserialize::deserialize(deserializer)?);
+        if saved.split().is_some() { Ok(saved) } else { Err(D::Error::custom("an idempotency key is too short")) }
+    }
 }
 
 impl Sessions {
