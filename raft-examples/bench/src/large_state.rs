@@ -80,26 +80,27 @@ async fn measure(options: &StateBench, keys: u32) -> Result<Value, Box<dyn Error
     let copy = cluster.directory().join("copy");
 
     let mut steps = Map::new();
-    put(&kv).await?;
-    steps.insert("snapshot".into(), time(&kv, run_to_end(cluster.raftctl(leader, &["snapshot"]))).await?);
+    let probe = async || put(&kv).await;
+    probe().await?;
+    steps.insert("snapshot".into(), time(probe, run_to_end(cluster.raftctl(leader, &["snapshot"]))).await?);
     let save = cluster.raftctl(leader, &["backup", &backup.to_string_lossy()]);
-    steps.insert("backup".into(), time(&kv, run_to_end(save)).await?);
+    steps.insert("backup".into(), time(probe, run_to_end(save)).await?);
     let state_bytes = fs::metadata(&backup)?.len();
     let copied = async { spawn_blocking(move || copy_and_sync(&backup, &copy)).await? };
-    steps.insert("copy".into(), time(&kv, copied).await?);
+    steps.insert("copy".into(), time(probe, copied).await?);
     let add = cluster.start_new_node(leader).await?;
     let added = async {
         run_to_end(add).await?;
         cluster.wait_until_applied().await.map_err(io::Error::other)
     };
-    steps.insert("new_member".into(), time(&kv, added).await?);
+    steps.insert("new_member".into(), time(probe, added).await?);
 
     let peak_bytes = cluster.resource_meter().node_peak_rss_bytes().unwrap_or(0);
     Ok(json!({ "keys": keys, "payload": options.payload, "state_bytes": state_bytes, "steps": steps,
         "resting_rss_bytes": resting_bytes, "peak_rss_bytes": peak_bytes }))
 }
 
-pub(super) async fn fill(kv: &RemoteClient<Kv>, keys: u32, payload: usize) -> io::Result<()> {
+async fn fill(kv: &RemoteClient<Kv>, keys: u32, payload: usize) -> io::Result<()> {
     let value = &"Z".repeat(payload);
     let batch = (BATCH_BYTES / (payload + 128)).max(1);
     let write_batch = |first: u32| async move {
@@ -113,8 +114,11 @@ async fn put(kv: &RemoteClient<Kv>) -> io::Result<()> {
     kv.write(Put { key: "probe".to_owned(), value: String::new() }).await.map(drop).map_err(io::Error::other)
 }
 
-/// Returns how long `work` takes, and the longest write meanwhile.
-pub(super) async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::Result<()>>) -> io::Result<Value> {
+/// Returns how long `work` takes, and the longest `write` meanwhile.
+pub(super) async fn time(
+    write: impl AsyncFn() -> io::Result<()>,
+    work: impl Future<Output = io::Result<()>>,
+) -> io::Result<Value> {
     let begun = Instant::now();
     let mut longest = Duration::ZERO;
     let mut work = pin!(async { work.await.map(|()| begun.elapsed()) });
@@ -122,7 +126,7 @@ pub(super) async fn time(kv: &RemoteClient<Kv>, work: impl Future<Output = io::R
         let probe = pin!(async {
             sleep(PROBE_EVERY).await;
             let sent = Instant::now();
-            put(kv).await.map(|()| sent.elapsed())
+            write().await.map(|()| sent.elapsed())
         });
         match select(work.as_mut(), probe).await {
             Either::Right((waited, _)) => longest = longest.max(waited?),

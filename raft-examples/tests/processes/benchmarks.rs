@@ -73,8 +73,10 @@ fn postgres_benchmark_compares_with_real_servers() {
 #[test]
 fn switch_benchmark_times_the_pause_and_compares_the_throughput() {
     let rows = rows_of("switch --state-mb 1 --clients 2 --entries 20 --repeat 1");
-    assert!(rows[0]["pause_seconds"].is_f64() && rows[0]["new_member_seconds"].is_f64(), "{rows:?}");
-    assert!(rows.len() == 2 && rows[1]["ratio"].is_f64(), "{rows:?}");
+    let paused = rows.iter().filter(|row| row["pause_seconds"].is_f64());
+    let kinds = Vec::from_iter(paused.filter_map(|row| row["state"].as_str()));
+    assert_eq!(kinds, ["large-values", "small-entries", "entities", "sqlite"]);
+    assert!(rows[0]["new_member_seconds"].is_f64() && rows[4]["ratio"].is_f64(), "{rows:?}");
 }
 
 #[test]

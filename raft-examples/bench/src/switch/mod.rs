@@ -1,21 +1,44 @@
 //! `raft-bench switch`: what one build at a time costs, during a release and between two releases.
 
-mod node;
+mod cluster;
+mod nodes;
 mod pause;
 mod throughput;
 
 use std::error::Error;
+use std::fmt;
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 use crate::options::RaftBench;
 use crate::report::Report;
 use crate::result_row::{median, rounded};
 
-pub use node::{is_node, run_node};
+pub use nodes::{is_node, run_node};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
+
+/// A kind of state whose pause is measured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum StateKind {
+    /// A map with values of 4 000 bytes
+    LargeValues,
+    /// A map with tickets of 110 bytes, and 10 000 idempotency keys for each MB
+    SmallEntries,
+    /// Entities with ten such tickets each, in 16 shards
+    Entities,
+    /// Such tickets in SQLite, with one index
+    #[cfg(feature = "sqlite")]
+    Sqlite,
+}
+
+impl fmt::Display for StateKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no kind is hidden").get_name())
+    }
+}
 
 /// Measures how long writes pause when three processes switch to a new build, beside the time to add a member. Then compares the
 /// throughput with and without one build at a time.
@@ -24,6 +47,13 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 #[command(after_help = "Example:\n  raft-bench switch --state-mb 1,100 --repeat 5")]
 #[non_exhaustive]
 pub struct SwitchBench {
+    /// Kinds of state; rows for each kind [default: all]
+    #[arg(long, value_delimiter = ',', value_name = "KIND,KIND,..")]
+    pub state: Vec<StateKind>,
+    /// Executable of the nodes whose pause is measured, such as a raft-bench that was built with another release. A raftctl has to
+    /// lie beside it [default: this one]
+    #[arg(long, value_name = "FILE")]
+    pub program: Option<PathBuf>,
     /// Size of the state, in MB; one row for each size
     #[arg(long, default_value = "1,100", value_delimiter = ',', value_name = "MB,MB,..", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub state_mb: Vec<u32>,
@@ -49,6 +79,10 @@ pub struct SwitchBench {
 }
 
 impl SwitchBench {
+    fn kinds(&self) -> &[StateKind] {
+        if self.state.is_empty() { StateKind::value_variants() } else { &self.state }
+    }
+
     fn common_options(&self) -> RaftBench {
         let Self { seconds, entries, data_dir, .. } = self.clone();
         RaftBench { seconds, entries, data_dir, payload: vec![256], ..RaftBench::parse_from(["raft-bench"]) }

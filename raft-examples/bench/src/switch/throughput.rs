@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::node::start_cluster;
-use super::{Outcome, SwitchBench, spread};
+use super::cluster::start_cluster;
+use super::{Outcome, StateKind, SwitchBench, spread};
 use crate::load;
 use crate::process_cluster::ProcessCluster;
 use crate::report::Report;
@@ -24,7 +24,7 @@ pub(super) async fn measure(bench: &SwitchBench, report: &Report) -> Outcome<()>
             let is_one_build_first = run % 2 == 0;
             let mut pair = [Run::default(); 2];
             for is_one_build in [is_one_build_first, !is_one_build_first] {
-                let cluster = start_cluster(&program, is_one_build, bench).await?;
+                let cluster = start_cluster(&program, StateKind::LargeValues, is_one_build, bench).await?;
                 pair[usize::from(is_one_build)] = write_to(&cluster, clients, bench).await?;
             }
             pairs.push(pair);
