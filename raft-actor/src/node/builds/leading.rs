@@ -236,6 +236,7 @@ fn rule_for(cx: &PartContext<'_>, own: &Report, reports: &Reports) -> StopRule {
     let voters = &cx.raft.log().configuration().voters;
     // If the leader itself stops, the number of staying voters does not matter.
     let staying = reports.staying(cx.now).chain([cx.node()]).filter(|id| voters.contains(id));
-    let goes_on = own.duty == Duty::Serves && !own.is_stopping;
+    // A leader that still waits for its workers may stop before the members that have returned can commit its commands.
+    let goes_on = own.duty == Duty::Serves && !own.is_stopping && !cx.condition.stop.is_announced();
     stop_rule(goes_on, staying.count(), voters.len(), cx.raft.commit() == cx.raft.log().last().index)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use raft_actor::consensus::NodeId;
 use raft_actor::handle::FaultCause;
+use raft_actor::{LogIndex, RaftAdmin};
 use raft_simulator::Violation;
 
 use super::checks::observe;
@@ -104,14 +105,14 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
-            let Some(MissedBuild { build, shop, offers_replay }) = self.missed_build() else {
+            let Some(MissedBuild { build, shop, replay }) = self.missed_build() else {
                 return self.wait_for_sale("cluster_serves");
             };
             // The other members could not load the state of such a replay.
             let wants_replay =
                 self.features.shops == 1 && !self.features.is_unreadable(self.target) && self.chance.happens(300_000);
-            if wants_replay && offers_replay {
-                self.accept_replay_of(build)?;
+            if wants_replay && let Some(value) = replay {
+                self.accept_replay(&value)?;
                 continue;
             }
             if wants_replay {
@@ -124,7 +125,10 @@ impl Operator<'_> {
 
     fn start_once_more(&mut self, build: Build, shop: usize) -> Result<(), Violation> {
         self.world.situations_mut().release_needed_old_build += 1;
-        let with_data = Vec::from_iter(self.machines.ids().into_iter().filter(|node| !self.machines.is_joining(*node)));
+        let with_data = Vec::from_iter(self.machines.ids().into_iter().filter(|node| self.has_data(*node, shop)));
+        if with_data.is_empty() {
+            return Err(self.violation("old_build_returns"));
+        }
         let node = *self.chance.pick(&with_data);
         let launch = self.launch(node);
         self.restart(node, Launch::of(build), Signal::Term);
@@ -141,10 +145,17 @@ impl Operator<'_> {
         Ok(())
     }
 
-    fn accept_replay_of(&mut self, build: Build) -> Result<(), Violation> {
+    /// A host of entities has joined once the directory has its new disk, and gets each shard later.
+    fn has_data(&self, node: NodeId, shop: usize) -> bool {
+        let has_state = |member: RaftAdmin| member.status().snapshot_index > LogIndex::ZERO;
+        let has_shard = || self.process(node).and_then(|process| process.member(shop)).is_some_and(has_state);
+        !self.machines.is_joining(node) && (self.features.kind != Kind::Entities || has_shard())
+    }
+
+    fn accept_replay(&mut self, value: &str) -> Result<(), Violation> {
         self.world.situations_mut().release_replay_accepted += 1;
         observe(|seen| seen.accepts_replay = true);
-        self.restart_to_replay(build);
+        self.restart_to_replay(value);
         self.wait_for("accepted_replay_leads_out", |operator| {
             operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
             operator.has_reached_target() || operator.has_halted_at_panic()
@@ -157,11 +168,11 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Starts all nodes with the option that accepts a replay of this build's commands.
-    pub(super) fn restart_to_replay(&mut self, build: Build) {
+    /// Starts all nodes with this value of the option that accepts a replay.
+    pub(super) fn restart_to_replay(&mut self, value: &str) {
         for node in self.machines.ids() {
             let mut launch = self.launch(node);
-            launch.accepts.insert(build.name());
+            launch.accepts.insert(value.to_owned());
             self.restart(node, launch, Signal::Term);
         }
     }
@@ -181,7 +192,7 @@ impl Operator<'_> {
         for node in self.machines.ids() {
             self.set_launch(node, Launch::of(self.target));
         }
-        self.restart_to_replay(in_charge);
+        self.restart_to_replay(&in_charge.name());
         self.wait_for("corrected_build_ends_the_replay", |operator| {
             operator.machines.ids().into_iter().for_each(|node| operator.accept_loss_of_coupons(node));
             operator.has_reached_target()

@@ -1,6 +1,6 @@
 //! An operator who ships releases as the manual says, in a cluster without faults.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::SNAPSHOT_ENTRIES;
 use super::checks::observe;
 use super::features::Kind;
 use super::ledger::{Ledger, has_receipt};
-use super::operator::{Launch, Operator, Signal};
+use super::operator::{Launch, Operator, Signal, TICK};
 use super::shops::Build;
 
 impl Operator<'_> {
@@ -109,11 +109,29 @@ impl Operator<'_> {
 
     fn kill_all_when_quiet(&mut self) -> Result<(), Violation> {
         self.takes_orders = false;
+        if self.features.kind == Kind::Entities {
+            self.wait_for_deliveries()?;
+        }
         (0..80).try_for_each(|_| self.pause())?;
         self.restart_all(Signal::Kill);
         self.takes_orders = true;
         self.world.situations_mut().release_followed_quiet_kill += 1;
         self.wait_for_target("quiet_cluster_needs_no_operator")
+    }
+
+    /// A delivery that a fault has lost is repeated only after its timeout, and is then a further command.
+    fn wait_for_deliveries(&mut self) -> Result<(), Violation> {
+        let is_delivered = Rc::new(Cell::new(false));
+        self.wait_for("messages_arrive", |operator| {
+            let node = operator.any_node();
+            let answer = Rc::clone(&is_delivered);
+            operator.spawn(node, async move |process| {
+                let Some(entities) = &process.entities else { return };
+                let delivered = entities.with_timeout(TICK).wait_until_delivered().await;
+                answer.update(|earlier| earlier || delivered.is_ok());
+            });
+            is_delivered.get()
+        })
     }
 
     /// The first node with the `unfit` build names the cause, and stays unready while the old build serves. Then it gets that build again.

@@ -98,7 +98,7 @@ impl Operator<'_> {
     /// Accepts a replay that would run the commands of this build on a migrated state. The checks notice if one of them runs.
     pub(super) fn try_replay_after_migration(&mut self, build: Build) -> Result<(), Violation> {
         self.world.situations_mut().release_replay_was_refused += 1;
-        self.restart_to_replay(build);
+        self.restart_to_replay(&build.name());
         (0..30).try_for_each(|_| self.pause())?;
         self.restart_all(Signal::Term);
         self.wait_for("advice_leads_out", |operator| {

@@ -64,13 +64,13 @@ pub(super) enum Signal {
 }
 
 /// The build in charge, when no node runs it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct MissedBuild {
     pub(super) build: Build,
     /// The shop whose group waits for it.
     pub(super) shop: usize,
-    /// Whether the new build could run its commands instead.
-    pub(super) offers_replay: bool,
+    /// The value of `accept_replay`, if the new build could run its commands instead.
+    pub(super) replay: Option<String>,
 }
 
 struct Server {
@@ -289,10 +289,10 @@ impl<'a> Operator<'a> {
             self.machines.ids().into_iter().filter_map(|node| self.process(node)?.builds(shop)?.waits_for);
         advices.find_map(|advice| {
             let replay = name_after(&advice, BEFORE_REPLAY);
-            let offers_replay = replay.is_some();
-            let name = replay.or_else(|| name_after(&advice, BEFORE_RESTART))?;
-            let build = Build::named(&name)?;
-            Some(MissedBuild { build, shop, offers_replay })
+            let value = replay.clone().or_else(|| name_after(&advice, BEFORE_RESTART))?;
+            // For a database, an entry follows the name.
+            let build = Build::named(value.split('@').next()?)?;
+            Some(MissedBuild { build, shop, replay })
         })
     }
 
