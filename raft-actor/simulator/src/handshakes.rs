@@ -25,8 +25,8 @@ impl Engine {
     }
 
     /// Removes a node from the network. If `is_told` is true, its connections are reset, and each peer notices the end of the
-    /// process once a new connection is refused. That takes three times its distance. Like the TCP transport, the peer reports the
-    /// next two refusals too.
+    /// process once a new connection is refused. That takes three times its distance. In a network with distances, each peer reports the
+    /// next two refusals too, like the TCP transport.
     pub(super) fn disconnect(&mut self, node: NodeId, is_told: bool) {
         let peers = self.network.remove_node(node);
         if !is_told {
@@ -34,14 +34,15 @@ impl Engine {
         }
         for peer in peers {
             let link = (peer.hello.node, node);
-            match self.distances.get(&link) {
-                None | Some(0) => peer.inbound.hung_up(node),
-                Some(&one_way_us) => {
-                    for earlier_refusals in 0..3 {
-                        let after_us = 3 * one_way_us + earlier_refusals * (2 * one_way_us + RECONNECT_US.start());
-                        self.schedule_in(after_us, Event::NoticesExit { link, run: peer.run });
-                    }
-                }
+            if self.distances.is_empty() {
+                // One report is the harder case: after a late heartbeat, the failover takes a whole election timeout.
+                peer.inbound.hung_up(node);
+                continue;
+            }
+            let one_way_us = self.distances.get(&link).copied().unwrap_or(0);
+            for earlier_refusals in 0..3 {
+                let after_us = 3 * one_way_us + earlier_refusals * (2 * one_way_us + RECONNECT_US.start());
+                self.schedule_in(after_us, Event::NoticesExit { link, run: peer.run });
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_actor_core::{LogIndex, NodeId};
 
 use super::plan::{Group, Member, Plan};
-use super::report::{Duty, StandbyReport};
+use super::report::{Duty, Report, StandbyReport};
 
 const PAGE: &str = "docs/operate/DEPLOYING.md";
 
@@ -85,6 +85,16 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
         }
         None => String::new(),
     };
+    let has_handed_over = |(_, report): &(_, &Report)| report.duty == Duty::HandsOver { has_stored_all: true };
+    if let Some((giver, _)) = group.reports().find(has_handed_over) {
+        let advice = format!(
+            "{first_step}build {name} has handed its state over on node {}, but has failed at a later command; see \
+             {PAGE}#a-bad-build-in-charge.{loss} Let the new build run the commands after entry {newest}, which may change results that \
+             clients have seen: start it on the other nodes with",
+            giver.id
+        );
+        return Plan::AskForReplay { advice, value };
+    }
     if group.standbys().all(|(id, _)| runs_build_in_charge(group, id)) && newest < group.charge.since {
         let safe_way = if is_on_disk {
             "Start the earlier build on one node that has its data, and replace it when it is a standby. Or let"
@@ -100,8 +110,8 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
     }
     let advice = format!(
         "{first_step}no member with the build in charge, {name}, serves, and only that executable knows the results of the commands after \
-         its last stored state at entry {newest}. Start it again on one node that has its data, and stop it with Ctrl-C or SIGTERM when it \
-         is ready; see {PAGE}#after-a-crash-of-all-nodes.{loss} Or let the new build run these commands again, which may change results \
+         its last stored state at entry {newest}. Start it again on one node that has its data, with the option only_hand_over if it has \
+         panicked or aborted, and stop it with Ctrl-C or SIGTERM when it is ready; see {PAGE}#after-a-crash-of-all-nodes.{loss} Or let the new build run these commands again, which may change results \
          that clients have seen: start it on all nodes with"
     );
     Plan::AskForReplay { advice, value }
@@ -110,8 +120,8 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
 /// Names the three ways on for a state that takes this long to move. `pause_max`: the present limit of a pause.
 pub(super) fn advise_on_large_state(takes: Duration, pause_max: Duration) -> String {
     format!(
-        "moving the state takes about {takes:.1?}, so the switch would pause writes for too long. There are three ways to release. Raise \
-         the new build's option switch_pause_max from {pause_max:?} to {}s, and give your calls such a timeout. Or stop all nodes with \
+        "moving the state takes about {takes:.1?}, so the switch would pause writes for too long: it has to fit into three quarters of \
+         the limit. There are three ways to release. Raise the new build's option switch_pause_max from {pause_max:?} to {}s, and give your calls such a timeout. Or stop all nodes with \
          SIGTERM, and then start the new build on all of them. Or restart the build in charge with the option allow_mixed_builds, and give \
          each changed rule a version; see {PAGE}#a-large-state",
         takes.as_secs() * 2 + 2

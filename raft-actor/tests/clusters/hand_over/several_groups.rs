@@ -155,9 +155,9 @@ fn idle_groups_stay_quiescent_beside_a_canary() {
             site.clock.sleep(Duration::from_secs(1)).await;
             assert!(hosts[2].are_ready_standbys());
         }
-        // A group that is awake sends about 90 messages a second. A quiescent one wakes for one check, and its members rarely ask for reports.
+        // A group that is awake sends about 90 messages a second. A quiescent one wakes for one check, and compares its clocks and its builds.
         let counts = sent.0.lock().expect("no test panics with it").clone();
-        assert!(counts.values().all(|count| *count <= 300 * 90 / 25), "{counts:?}");
+        assert!(counts.values().all(|count| *count <= 300 * 5), "{counts:?}");
 
         hosts[2].pay(2).await;
         assert!(hosts[2].are_ready_standbys());

@@ -30,6 +30,8 @@ pub(in crate::raft_sim) enum Change {
     /// A plain group has to remove a voter before it can add its new disk.
     RemoveOldDisk(NodeId),
     Remove(NodeId),
+    /// Ends the addition of a server that has left since. A late request can begin one, which would block all other changes.
+    CancelAddition(NodeId),
 }
 
 impl Machines {
@@ -97,6 +99,12 @@ impl Machines {
             let is_old_disk_voter = latest.is_voter(*node) && !first.complete.contains(node);
             changes.push(if is_old_disk_voter { Change::RemoveOldDisk(*node) } else { Change::Add(*node) });
         }
+        let mut wished = latest.wish.iter().flat_map(|wish| &wish.voters);
+        if !changes.is_empty()
+            && let Some(gone) = wished.find(|node| !self.in_use.contains(node))
+        {
+            return vec![Change::CancelAddition(*gone)];
+        }
         let Some((node, ask_at)) = self.leaving.filter(|_| self.joining.is_empty()) else { return changes };
         if is_committed && !latest.is_member(node) {
             world.switch_off(node);
@@ -113,12 +121,12 @@ impl Machines {
 impl Change {
     /// Sends the request to a host. The operator does not need the answer, because it watches the members.
     pub(in crate::raft_sim) async fn request(self, host: &RaftHost, entities: Option<&EntityAdmin>) {
-        let (Self::Add(node) | Self::RemoveOldDisk(node) | Self::Remove(node)) = self;
+        let (Self::Add(node) | Self::RemoveOldDisk(node) | Self::Remove(node) | Self::CancelAddition(node)) = self;
         let address = format!("sim:{node}");
         if let Some(admin) = entities.map(|admin| admin.with_timeout(TIMEOUT)) {
             return drop(match self {
                 Self::Add(_) | Self::RemoveOldDisk(_) => admin.add_host(node, &address).await,
-                Self::Remove(_) => admin.remove_host(node).await,
+                Self::Remove(_) | Self::CancelAddition(_) => admin.remove_host(node).await,
             });
         }
         let Some(member) = host.admins().pop() else { return };
@@ -128,6 +136,11 @@ impl Change {
         let next = match self {
             Self::Add(_) => DesiredMembership::of_voters(others.chain([node])).address(node, address),
             Self::RemoveOldDisk(_) | Self::Remove(_) => DesiredMembership::of_voters(others),
+            Self::CancelAddition(_) => {
+                return drop(
+                    member.with_timeout(TIMEOUT).change_membership(DesiredMembership::of_voters(others)).await,
+                );
+            }
         };
         drop(member.with_timeout(TIMEOUT).replace_membership(former, next).await);
     }

@@ -47,10 +47,22 @@ impl Operator<'_> {
             {
                 self.restart(node, Launch::of(self.target), Signal::Term);
             }
+            self.replace_other_build_in_charge(&running)?;
             self.wait_for("cluster_adopts_one_build", Self::has_reached_target)?;
         }
         observe(|seen| seen.first_order_with_note = Some(self.orders.len() as u64));
         self.wait_for_sale("cluster_serves")
+    }
+
+    /// Shards that begin without a host take the executable of the others. To get the target in charge is then an ordinary release.
+    fn replace_other_build_in_charge(&mut self, running: &[NodeId]) -> Result<(), Violation> {
+        let target = self.target;
+        let mut statuses = running.iter().flat_map(|node| self.builds(*node));
+        if !statuses.any(|builds| builds.in_charge.is_some_and(|name| name != target.name())) {
+            return Ok(());
+        }
+        let others = Vec::from_iter(running.iter().copied().filter(|node| self.launch(*node).build != target));
+        self.replace_these_in_turn(others, Signal::Term, &Launch::of(target))
     }
 
     /// Returns whether a group on one of the running nodes has this node as a member.

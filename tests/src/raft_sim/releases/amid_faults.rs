@@ -105,31 +105,35 @@ impl Operator<'_> {
                 ticks = if operator.missed_build().is_some() { ticks + 1 } else { 0 };
                 ticks >= TICKS_BEFORE_ACTING || (operator.has_reached_target() && operator.machines.are_settled())
             })?;
-            let Some(MissedBuild { build, shop, replay }) = self.missed_build() else {
+            let Some(MissedBuild { build, shop, replay, node }) = self.missed_build() else {
                 return self.wait_for_sale("cluster_serves");
             };
             // The other members could not load the state of such a replay.
             let wants_replay =
                 self.features.shops == 1 && !self.features.is_unreadable(self.target) && self.chance.happens(300_000);
-            if wants_replay && let Some(value) = replay {
+            // If the target is in charge already, the only state that it has had is lost.
+            let needs_replay = build == self.target && self.features.kind == Kind::OnDisk;
+            if (wants_replay || needs_replay)
+                && let Some(value) = replay
+            {
                 self.accept_replay(&value)?;
                 continue;
             }
             if wants_replay {
                 self.try_replay_after_migration(build)?;
             }
-            self.start_once_more(build, shop)?;
+            self.start_once_more(build, shop, node)?;
         }
         Err(self.violation("advice_leads_out"))
     }
 
-    fn start_once_more(&mut self, build: Build, shop: usize) -> Result<(), Violation> {
+    fn start_once_more(&mut self, build: Build, shop: usize, named: Option<NodeId>) -> Result<(), Violation> {
         self.world.situations_mut().release_needed_old_build += 1;
         let with_data = Vec::from_iter(self.machines.ids().into_iter().filter(|node| self.has_data(*node, shop)));
         if with_data.is_empty() {
             return Err(self.violation("old_build_returns"));
         }
-        let node = *self.chance.pick(&with_data);
+        let node = named.unwrap_or_else(|| *self.chance.pick(&with_data));
         let launch = self.launch(node);
         self.restart(node, Launch::of(build), Signal::Term);
         // The other groups of this node may wait for other builds.

@@ -272,7 +272,9 @@ impl Operator<'_> {
         self.world.situations_mut().shard_outlasted_failed_trial += 1;
         for node in flawed.iter().chain(rest) {
             self.restart(*node, Launch::of(self.target), Signal::Term);
-            self.wait_for("corrected_build_takes_all_shards", |operator| operator.is_current(*node))?;
+            // The first host cannot become ready before the switch. But the others must not lose their majority when the next one stops.
+            self.wait_for("corrected_build_takes_all_shards", |operator| operator.follows_leaders(*node))?;
+            self.wait_for_sale("corrected_build_takes_all_shards")?;
         }
         self.wait_for_target("corrected_build_takes_all_shards")
     }

@@ -27,6 +27,8 @@ const BEFORE_LOSS: &str = "set the option accept_replay to ";
 const BEFORE_REPLAY: &str = "the option accept_replay set to ";
 /// The words before the name of the build in charge, if a new build may not run its commands.
 const BEFORE_RESTART: &str = "Then start build ";
+/// The words between the build in charge and the only node whose database it can take over.
+const BEFORE_NODE: &str = " is in charge, but has no state. Start it on node ";
 
 /// How a server starts next time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +73,8 @@ pub(super) struct MissedBuild {
     pub(super) shop: usize,
     /// The value of `accept_replay`, if the new build could run its commands instead.
     pub(super) replay: Option<String>,
+    /// The node that has to run it, if the advice names one.
+    pub(super) node: Option<NodeId>,
 }
 
 struct Server {
@@ -202,6 +206,13 @@ impl<'a> Operator<'a> {
         self.runs(node, &self.launch(node))
     }
 
+    /// Returns whether a server runs as it was last told to, and knows the leader of each shop.
+    pub(super) fn follows_leaders(&self, node: NodeId) -> bool {
+        let Some(process) = self.process(node) else { return false };
+        let led = process.members().filter(|member| member.status().leader_id.is_some());
+        self.is_current(node) && led.count() == self.features.shops
+    }
+
     fn runs(&self, node: NodeId, wanted: &Launch) -> bool {
         let server = &self.servers.borrow()[&node];
         server.process.as_ref().is_some_and(|(process, launch)| process.strong_count() > 0 && launch == wanted)
@@ -288,11 +299,15 @@ impl<'a> Operator<'a> {
         let mut advices =
             self.machines.ids().into_iter().filter_map(|node| self.process(node)?.builds(shop)?.waits_for);
         advices.find_map(|advice| {
+            if let Some(node) = name_after(&advice, BEFORE_NODE) {
+                let build = Build::named(&name_after(&advice, "build ")?)?;
+                return Some(MissedBuild { build, shop, replay: None, node: Some(NodeId::new(node.parse().ok()?)) });
+            }
             let replay = name_after(&advice, BEFORE_REPLAY);
             let value = replay.clone().or_else(|| name_after(&advice, BEFORE_RESTART))?;
             // For a database, an entry follows the name.
             let build = Build::named(value.split('@').next()?)?;
-            Some(MissedBuild { build, shop, replay })
+            Some(MissedBuild { build, shop, replay, node: None })
         })
     }
 
