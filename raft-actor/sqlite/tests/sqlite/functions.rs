@@ -141,7 +141,9 @@ async fn new_function_waits_for_its_version() {
 #[actix_rt::test]
 async fn member_that_lacks_a_function_or_panics_in_it_waits_for_the_right_build() {
     let right = shop_with(|| RESTOCK, 0);
-    let mut cluster = Cluster::of_three(right).await;
+    // A late first switch would compact the log, and node 3 would get the call in a snapshot.
+    let mut cluster = Cluster::with_mixed_builds(3);
+    cluster.restart_all(right).await;
     cluster.restart(3, shop).await;
     cluster.lead_with(1).await;
     assert_eq!(cluster.any().call(RESTOCK.with(())).await.expect("served"), Ok(15));

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use raft_actor::consensus::NodeId;
+use raft_actor::consensus::{NodeId, Role};
 use raft_actor::handle::FaultCause;
 use raft_actor::{LogIndex, RaftAdmin};
 use raft_simulator::Violation;
@@ -153,7 +153,15 @@ impl Operator<'_> {
     fn has_data(&self, node: NodeId, shop: usize) -> bool {
         let has_state = |member: RaftAdmin| member.status().snapshot_index > LogIndex::ZERO;
         let has_shard = || self.process(node).and_then(|process| process.member(shop)).is_some_and(has_state);
-        !self.machines.is_joining(node) && (self.features.kind != Kind::Entities || has_shard())
+        let has_joined = !self.machines.is_joining(node) && (self.features.kind != Kind::Entities || has_shard());
+        has_joined && !self.is_removed(node, shop)
+    }
+
+    /// Asks the leader of the shop, because a member that was down may not know of its removal.
+    fn is_removed(&self, node: NodeId, shop: usize) -> bool {
+        let members = self.machines.ids().into_iter().filter_map(|other| self.process(other)?.member(shop));
+        let leader = members.map(|member| member.status()).find(|status| status.role == Role::Leader);
+        leader.is_some_and(|status| !status.voters.contains(&node) && !status.learners.contains(&node))
     }
 
     fn accept_replay(&mut self, value: &str) -> Result<(), Violation> {
