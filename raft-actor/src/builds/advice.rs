@@ -111,8 +111,8 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
     let advice = format!(
         "{first_step}no member with the build in charge, {name}, serves, and only that executable knows the results of the commands after \
          its last stored state at entry {newest}. Start it again on one node that has its data, with the option only_hand_over if it has \
-         panicked or aborted, and stop it with Ctrl-C or SIGTERM when it is ready; see {PAGE}#after-a-crash-of-all-nodes.{loss} Or let the new build run these commands again, which may change results \
-         that clients have seen: start it on all nodes with"
+         panicked or aborted, and stop it with Ctrl-C or SIGTERM when it is ready; see {PAGE}#after-a-crash-of-all-nodes.{loss} Or let the new \
+         build run these commands again, which may change results that clients have seen: start it on all nodes with"
     );
     Plan::AskForReplay { advice, value }
 }
@@ -121,9 +121,9 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
 pub(super) fn advise_on_large_state(takes: Duration, pause_max: Duration) -> String {
     format!(
         "moving the state takes about {takes:.1?}, so the switch would pause writes for too long: it has to fit into three quarters of \
-         the limit. There are three ways to release. Raise the new build's option switch_pause_max from {pause_max:?} to {}s, and give your calls such a timeout. Or stop all nodes with \
-         SIGTERM, and then start the new build on all of them. Or restart the build in charge with the option allow_mixed_builds, and give \
-         each changed rule a version; see {PAGE}#a-large-state",
+         the limit. There are three ways to release. Raise the new build's option switch_pause_max from {pause_max:?} to {}s, and give \
+         your calls such a timeout. Or stop all nodes with SIGTERM, and then start the new build on all of them. Or restart the build in \
+         charge with the option allow_mixed_builds, and give each changed rule a version; see {PAGE}#a-large-state",
         takes.as_secs() * 2 + 2
     )
 }

@@ -122,9 +122,7 @@ impl HostBuilder {
         self.member.builds.stop_timeout = Some(timeout);
         self
     }
-}
 
-impl HostBuilder {
     /// Adds what the environment variable for mixed builds says, and where the log is.
     pub(super) fn complete_build_options(&mut self) -> Result<(), StartError> {
         self.member.builds.has_custom_log = matches!(self.log, Some(LogLocation::Custom(_)));

@@ -139,7 +139,6 @@ fn salvage<'a>(
     })
 }
 
-/// `charge`: that of the snapshot.
 /// The cause of a salvage that fails although the member's data is intact.
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -151,6 +150,7 @@ struct OtherBuild {
     name: String,
 }
 
+/// `charge`: that of the snapshot.
 fn refuse_other_build(charge: &Charge, index: LogIndex) -> StartError {
     let source = io::Error::other(OtherBuild { index, name: charge.name() });
     MachineError::Failed { action: "apply its log", source }.into()
