@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use raft_actor_core::NodeId;
@@ -21,8 +21,8 @@ use code_files::code_files;
 /// This link leads to the file that runs, even after an upgrade has replaced it.
 const EXECUTABLE: &str = "/proc/self/exe";
 
-/// Number of bytes at the beginning of the file that are hashed. They hold the linker's id of the build.
-const HEAD_BYTES: u64 = 256 << 10;
+/// Number of bytes at each end of the file that are hashed. The first ones hold the linker's id of the build.
+const END_BYTES: u64 = 256 << 10;
 /// The end of the head of the note with that id, in a file of Linux. Other systems always write an id.
 const BUILD_ID_NOTE: &[u8] = b"\x03\0\0\0GNU\0";
 
@@ -68,19 +68,25 @@ fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-fn read_hash(file: File) -> io::Result<u64> {
+fn read_hash(mut file: File) -> io::Result<u64> {
     let size = file.metadata()?.len();
-    let mut head = Vec::new();
-    (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
-    let has_id = !head.starts_with(b"\x7fELF") || head.windows(BUILD_ID_NOTE.len()).any(|bytes| bytes == BUILD_ID_NOTE);
-    let mut hash = xxh3_64_with_seed(&head, size);
-    // Without an id, a changed constant may show anywhere in the file.
-    while !has_id && !head.is_empty() {
-        head.clear();
-        (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
-        hash = xxh3_64_with_seed(&head, hash);
+    let mut piece = Vec::new();
+    (&file).take(END_BYTES).read_to_end(&mut piece)?;
+    // The id covers all that the linker has written, but not what is appended later. Without an id, a changed constant may be anywhere.
+    if has_build_id(&piece) {
+        file.seek(SeekFrom::Start(size.saturating_sub(END_BYTES)))?;
+    }
+    let mut hash = size;
+    while !piece.is_empty() {
+        hash = xxh3_64_with_seed(&piece, hash);
+        piece.clear();
+        (&file).take(END_BYTES).read_to_end(&mut piece)?;
     }
     Ok(hash)
+}
+
+fn has_build_id(head: &[u8]) -> bool {
+    !head.starts_with(b"\x7fELF") || head.windows(BUILD_ID_NOTE.len()).any(|bytes| bytes == BUILD_ID_NOTE)
 }
 
 /// The hash of an executable file.
@@ -167,5 +173,34 @@ impl Build {
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}", self.executable as u32)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    /// Returns the hash of a file of 1 MiB that begins with `head`, and has a one at this offset.
+    fn hash_with_change(head: &[u8], offset: usize) -> u64 {
+        let mut bytes = head.to_vec();
+        bytes.resize(1 << 20, 0);
+        bytes[offset] = 1;
+        let mut file = tempfile::tempfile().expect("there is a temporary directory");
+        file.write_all(&bytes).expect("the disk has space");
+        file.rewind().expect("it is a file");
+        read_hash(file).expect("it is readable")
+    }
+
+    #[test]
+    fn data_at_the_end_of_a_file_with_a_build_id_counts() {
+        let head = [b"\x7fELF", BUILD_ID_NOTE].concat();
+        assert_ne!(hash_with_change(&head, (1 << 20) - 1), hash_with_change(&head, (1 << 20) - 2));
+    }
+
+    #[test]
+    fn all_of_a_file_without_a_build_id_counts() {
+        assert_ne!(hash_with_change(b"\x7fELF", 500_000), hash_with_change(b"\x7fELF", 500_001));
     }
 }

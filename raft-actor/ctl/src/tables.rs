@@ -222,7 +222,8 @@ fn build_rows(builds: &Builds) -> Vec<(&'static str, String)> {
         rows.extend(builds.too_large.clone().map(|ways| ("next release", ways)));
     }
     if builds.needs_earlier_build {
-        let advice = "keep the old executable, because this database has no snapshot since the switch yet";
+        let advice =
+            "keep the old executable, if there is one, because this database has no snapshot since the switch yet";
         rows.push(("warning", advice.to_owned()));
     }
     if builds.is_on_disk {

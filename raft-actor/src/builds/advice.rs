@@ -118,12 +118,14 @@ pub(super) fn advise_on_replay(group: &Group<'_>, newest: LogIndex, standbys: &[
 }
 
 /// Names the three ways on for a state that takes this long to move. `pause_max`: the present limit of a pause.
+///
+/// The advised limit is generous, because a pause ends when the state has moved, and a large database can take twice its estimate.
 pub(super) fn advise_on_large_state(takes: Duration, pause_max: Duration) -> String {
     format!(
         "moving the state takes about {takes:.1?}, so the switch would pause writes for too long: it has to fit into three quarters of \
          the limit. There are three ways to release. Raise the new build's option switch_pause_max from {pause_max:?} to {}s, and give \
          your calls such a timeout. Or stop all nodes with SIGTERM, and then start the new build on all of them. Or restart the build in \
          charge with the option allow_mixed_builds, and give each changed rule a version; see {PAGE}#a-large-state",
-        takes.as_secs() * 2 + 2
+        (takes.as_secs() + 1) * 4
     )
 }

@@ -133,8 +133,12 @@ impl HostBuilder {
 impl BuildOptions {
     /// Returns whether the member asks for one build at a time.
     pub(super) fn is_wanted(&self) -> bool {
-        let is_default = !self.ends_with_process && !self.runs_only_library;
-        (self.is_asked_for || is_default) && !self.allows_mixed_builds
+        self.may_change_rules() && !self.allows_mixed_builds
+    }
+
+    /// Returns whether the next executable may have other rules for the same data.
+    pub(super) fn may_change_rules(&self) -> bool {
+        self.is_asked_for || (!self.ends_with_process && !self.runs_only_library)
     }
 
     fn read_variable(&mut self, value: Option<OsString>) -> Result<(), StartError> {

@@ -144,10 +144,10 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
     let failed_at = failed_entry(&state);
     let StateFacts { applied, charge, foreign, is_emptied, record, loss, .. } = state;
     let is_in_charge = !is_standby && charge.release.is_some();
-    let wants_one_build = config.builds.is_wanted();
+    let may_change_rules = config.builds.may_change_rules();
     let switched_at = charge.since;
     let found =
-        FoundState { applied, record, loss, is_standby, is_in_charge, wants_one_build, switched_at, is_emptied };
+        FoundState { applied, record, loss, is_standby, is_in_charge, may_change_rules, switched_at, is_emptied };
     let guard = GuardStart::judge(&rules, &found);
 
     let losses = traits.loss_rules(executable, rules.is_strict, config.accepts_replay_of.clone());

@@ -148,9 +148,9 @@ pub enum StartError {
     /// Another executable has used the data directory, and no [build is in charge](crate::HostBuilder::one_build_at_a_time) yet.
     #[error(
         "build {earlier} has run the commands in this data directory, and no build is in charge yet, so a changed rule would split the \
-         state. Start build {earlier} again, and replace it when raftctl status names a build in charge; see \
+         state. Start build {earlier} again without allowing mixed builds, and replace it when raftctl status names a build in charge; see \
          docs/operate/DEPLOYING.md#if-no-build-is-in-charge. If this executable changes no rule without a version, you can instead start \
-         it once with the option allow_mixed_builds"
+         it once with the option allow_mixed_builds, which is also the way to leave a build that has that call"
     )]
     #[non_exhaustive]
     SecondExecutable {

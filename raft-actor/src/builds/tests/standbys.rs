@@ -40,7 +40,7 @@ fn trial_may_take_three_quarters_of_the_pause() {
     assert_eq!(RULES.judge(&loaded(&[]), None), Trial::Untimed);
     assert_eq!(RULES.judge(&loaded(&[]), Some(Duration::from_secs(3))), Trial::Passed);
     let slow = RULES.judge(&loaded(&[]), Some(Duration::from_millis(3_001)));
-    assert!(matches!(&slow, Trial::TooSlow(why) if why.contains("switch_pause_max from 4s to 8s")), "{slow:?}");
+    assert!(matches!(&slow, Trial::TooSlow(why) if why.contains("switch_pause_max from 4s to 16s")), "{slow:?}");
 }
 
 #[test]

@@ -346,6 +346,7 @@ impl Builds {
             is_founding: adoption.is_founding,
             has_odd_founder: adoption.has_odd_founder,
             holds_commands: holds_commands || cx.service().is_standby() || setup.only_hands_over,
+            is_paused: report_of_leader(&own, leader).is_some_and(|report| report.paused_at.is_some()),
             is_on: setup.charge.release.is_some(),
             holds_migrations: setup.is_on_disk && has_other_build(&group, &self.executables),
             standbys: group.standbys().map(|(id, _)| id).collect(),

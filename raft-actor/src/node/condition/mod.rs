@@ -136,6 +136,8 @@ impl Belonging {
 pub(super) struct BuildCondition {
     /// Whether the member proposes no commands if it leads.
     pub(super) holds_commands: bool,
+    /// Whether the leader is known to hold the commands while the state moves to the next build.
+    pub(super) is_paused: bool,
     /// Whether a build is in charge.
     pub(super) is_on: bool,
     /// Whether the group waits for its first build in charge, and has run no command. The member then neither records the time nor saves

@@ -29,10 +29,11 @@ impl StateMachine for Fees {
     }
 }
 
-/// Founds a group that allows mixed builds, lets it run a command, and stops it.
-async fn used_site(voters: u64) -> Site {
-    let site = Site::new(voters);
-    let nodes = join_all((1..=voters).map(|id| start(site.host(id, OLD).allow_mixed_builds()))).await;
+/// Founds a group that allows mixed builds, with one of these executables on each node. Lets it run a command, and stops it.
+async fn used_site(executables: &[u64]) -> Site {
+    let site = Site::new(executables.len() as u64);
+    let hosts = (1..).zip(executables).map(|(id, executable)| site.host(id, *executable).allow_mixed_builds());
+    let nodes = join_all(hosts.map(start)).await;
     nodes[0].pay().await.expect("all nodes run");
     site.clock.sleep(SETTLING).await;
     join_all(nodes.iter().map(|node| node.shutdown())).await;
@@ -105,7 +106,7 @@ fn rollout_gives_the_state_of_an_outvoted_member_to_no_other() {
 #[test]
 fn second_executable_is_refused_until_the_first_switch() {
     in_virtual_time(async {
-        let site = used_site(3).await;
+        let site = used_site(&[NEW; 3]).await;
         // Node 3 stays down, so no build takes charge.
         let upgraded = join_all([1, 2].map(|id| start(site.host(id, NEW)))).await;
         site.clock.sleep(SETTLING).await;
@@ -124,7 +125,7 @@ fn second_executable_is_refused_until_the_first_switch() {
 #[test]
 fn second_executable_starts_once_with_mixed_builds_and_then_takes_charge() {
     in_virtual_time(async {
-        let site = used_site(2).await;
+        let site = used_site(&[NEW, THIRD]).await;
         let apart = join_all([(1, NEW), (2, THIRD)].map(|(id, build)| start(site.host(id, build)))).await;
         apart[0].pay().await.expect("members with different builds keep serving");
         site.clock.sleep(SETTLING).await;
@@ -141,9 +142,29 @@ fn second_executable_starts_once_with_mixed_builds_and_then_takes_charge() {
 }
 
 #[test]
+fn release_that_leaves_mixed_builds_is_refused_without_the_option() {
+    in_virtual_time(async {
+        let always_mixed = used_site(&[OLD]).await;
+        let turned_off = Site::new(1);
+        let old = turned_off.found(|host| host).await;
+        old[0].pay().await.expect("it serves");
+        old[0].shutdown().await;
+        let mixed = start(turned_off.host(1, OLD).allow_mixed_builds()).await;
+        turned_off.clock.sleep(SETTLING).await;
+        assert!(mixed.status().builds.is_none());
+        mixed.shutdown().await;
+
+        for site in [always_mixed, turned_off] {
+            let error = site.host(1, NEW).start(Till::default()).await.expect_err("nothing protects this release");
+            assert!(matches!(error, StartError::SecondExecutable { .. }), "{error}");
+        }
+    });
+}
+
+#[test]
 fn limit_on_the_version_keeps_the_way_back_open() {
     in_virtual_time(async {
-        let site = used_site(1).await;
+        let site = used_site(&[NEW]).await;
         let upgraded = start(site.host(1, NEW).commands_version_max(0)).await;
         upgraded.pay().await.expect("it serves");
         site.clock.sleep(SETTLING).await;

@@ -62,7 +62,7 @@ fn status_warns_after_a_restart_and_the_rollout_stalls_without_a_transfer() {
         let builds = builds_of(&nodes[0]);
         assert_eq!(builds.snapshot_time.as_secs(), SAVE_TIME.as_secs());
         let warning = builds.too_large.expect("the state is too large");
-        for way in ["switch_pause_max from 4s to 32s", "stop all nodes", "allow_mixed_builds"] {
+        for way in ["switch_pause_max from 4s to 64s", "stop all nodes", "allow_mixed_builds"] {
             assert!(warning.contains(way), "{warning}");
         }
 
@@ -83,9 +83,31 @@ fn longer_pause_lets_the_state_pass() {
     in_virtual_time(async {
         let site = Site::new(3);
         let mut nodes = large_group(&site).await;
-        roll_out(&site, &mut nodes, |id| slow_host(&site, id, NEW).switch_pause_max(Duration::from_secs(32))).await;
+        roll_out(&site, &mut nodes, |id| slow_host(&site, id, NEW).switch_pause_max(Duration::from_secs(64))).await;
         assert!(nodes.iter().all(|node| is_in_charge(node) && builds_of(node).too_large.is_none()));
         assert_eq!(nodes[0].sum().await.expect("the new build serves"), 1);
+    });
+}
+
+#[test]
+fn call_that_does_not_outlast_the_pause_learns_of_it() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let mut nodes = large_group(&site).await;
+        let impatient = nodes[0].with_timeout(Duration::from_secs(1));
+        let host = |id| slow_host(&site, id, NEW).switch_pause_max(Duration::from_secs(64));
+        let first_error = async {
+            for _ in 0..2_000 {
+                impatient.pay().await?;
+                site.clock.sleep(Duration::from_millis(100)).await;
+            }
+            Ok(())
+        };
+        let ((), outcome) = tokio::join!(roll_out(&site, &mut nodes[1..], host), first_error);
+        let Err(raft_actor::WriteError::NoLeader { stalled_switch: Some(reason), .. }) = outcome else {
+            panic!("{outcome:?}")
+        };
+        assert!(reason.starts_with("writes pause while the state moves"), "{reason}");
     });
 }
 

@@ -50,7 +50,7 @@ pub struct SwitchBench {
     /// Kinds of state; rows for each kind [default: all]
     #[arg(long, value_delimiter = ',', value_name = "KIND,KIND,..")]
     pub state: Vec<StateKind>,
-    /// Executable of the nodes whose pause is measured, such as a raft-bench that was built with another release. A raftctl has to
+    /// Executable of the nodes whose pause is measured, such as this source built with another release of the library. A raftctl has to
     /// lie beside it [default: this one]
     #[arg(long, value_name = "FILE")]
     pub program: Option<PathBuf>,

@@ -9,6 +9,9 @@ use crate::callers::Failure;
 use crate::node::context::PartContext;
 use crate::node::requests::leader_request::LeaderRequest;
 
+const PAUSED: &str = "writes pause while the state moves to the next build. Try again, or give your calls a timeout that is as long as \
+    the option switch_pause_max";
+
 /// Returns whether this `leader` is known to serve no such request at the moment.
 pub(super) fn is_useless_to_forward(cx: &PartContext<'_>, leader: NodeId, request: &LeaderRequest) -> bool {
     let builds = &cx.condition.builds;
@@ -30,6 +33,7 @@ pub(super) fn failure_of_parked(cx: &PartContext<'_>) -> Failure {
     }
     match &cx.condition.builds.unserved {
         Some(reason) => Failure::NoServingVoter { leader, reason: reason.clone() },
+        None if cx.condition.builds.is_paused => Failure::NoServingVoter { leader, reason: PAUSED.into() },
         None => Failure::NoLeader { leader },
     }
 }

@@ -61,7 +61,7 @@ struct StateRecord {
     /// The index of the switch to that executable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     in_charge_since: Option<LogIndex>,
-    /// Whether `build` asks for one build at a time, and has a state although none is in charge. It then lets no other executable follow.
+    /// Whether `build` runs the user's code, and has a state although none is in charge. Only an executable that allows mixed builds may then follow.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     awaits_first_switch: bool,
     /// The actors of the last build that has stored this record.
@@ -111,8 +111,9 @@ pub(super) struct Record {
     follows_other_build: bool,
     /// Whether the member has started without a record, and has applied no command since.
     lacks_record: bool,
-    /// See [`RecordPlan::awaits_first_switch`](super::start_decision::RecordPlan::awaits_first_switch).
-    awaits_first_switch: bool,
+    /// See [`FoundState::may_change_rules`](super::start_decision::FoundState::may_change_rules).
+    may_change_rules: bool,
+    knows_build_in_charge: bool,
     /// Whether the state comes from a snapshot, a database or a command. Otherwise another executable has no result to change.
     has_state: bool,
 }
@@ -133,7 +134,8 @@ impl Record {
             may_start_threads: setup.may_start_threads,
             follows_other_build: plan.follows_other_build,
             lacks_record: plan.stores_at_first_command,
-            awaits_first_switch: plan.awaits_first_switch,
+            may_change_rules: plan.may_change_rules,
+            knows_build_in_charge: plan.knows_build_in_charge,
             has_state: start.applied > LogIndex::ZERO,
         };
         record.share_origin(setup.rules.replays_through.term);
@@ -160,7 +162,7 @@ impl Record {
             record.store();
         }
         if let Some(index) = plan.takes_charge_at {
-            record.on_switch(index);
+            record.on_switch(index, false);
         }
         if start.phase == FirstPhase::Over {
             record.store_wait_for_switch();
@@ -233,7 +235,7 @@ impl Record {
 
     /// Stores whether this build has a state that no switch protects, once the record is its own.
     fn store_wait_for_switch(&mut self) {
-        let awaits = self.awaits_first_switch && self.has_state;
+        let awaits = self.may_change_rules && self.has_state && !self.knows_build_in_charge;
         if self.is_own() && std::mem::replace(&mut self.content.awaits_first_switch, awaits) != awaits {
             self.store_soon();
         }
@@ -369,12 +371,12 @@ impl Record {
     }
 
     /// This build is in charge after the switch at this index. The record has to say so, because that tells an earlier build from a new
-    /// one after a restart.
-    pub(super) fn on_switch(&mut self, index: LogIndex) {
+    /// one after a restart. `ends`: whether any build may run the later commands.
+    pub(super) fn on_switch(&mut self, index: LogIndex, ends: bool) {
         let own = self.own.map(Build::executable);
         let has_been_in_charge = own.is_some() && self.content.in_charge == own;
         let is_recorded = has_been_in_charge && self.content.in_charge_since == Some(index);
-        self.awaits_first_switch = false;
+        self.knows_build_in_charge = !ends || self.knows_later_switch(index);
         self.store_wait_for_switch();
         if !is_recorded && !self.knows_later_switch(index) {
             self.content.in_charge = own;

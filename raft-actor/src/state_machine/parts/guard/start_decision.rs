@@ -22,8 +22,8 @@ pub(crate) struct FoundState {
     pub(crate) is_standby: bool,
     /// Whether the loaded snapshot puts this build in charge, so that no other one has answered the commands after it.
     pub(crate) is_in_charge: bool,
-    /// Whether the program asks for one build at a time.
-    pub(crate) wants_one_build: bool,
+    /// Whether the program's next executable may have other rules. That also holds if this one allows mixed builds.
+    pub(crate) may_change_rules: bool,
     /// The index of the last switch in the loaded state.
     pub(crate) switched_at: LogIndex,
     /// Whether a state on disk was empty or older than the snapshot, so that the log has to fill it again.
@@ -48,7 +48,7 @@ pub(crate) struct FoundRecord {
     /// The executable with which this member was last in charge, and the index of the switch to it.
     pub(crate) in_charge: Option<Executable>,
     pub(crate) in_charge_since: Option<LogIndex>,
-    /// Whether `build` asks for one build at a time, and has had a state here although none was in charge.
+    /// Whether `build` runs the user's code, and has had a state here although none was in charge.
     pub(crate) awaits_first_switch: bool,
 }
 
@@ -56,7 +56,8 @@ impl FoundRecord {
     /// Returns the build that has to run here until the first switch, if `executable` is another one.
     ///
     /// Without a build in charge, nothing keeps two builds from running the same commands. The upgrade that brings this library has to
-    /// mix them, and must change no rule. Its next release has no such excuse.
+    /// mix them, and must change no rule. Its next release has no such excuse. Nor has the release that stops allowing mixed builds: its
+    /// author may believe that it is protected already.
     pub(crate) fn other_build_before_switch(&self, executable: u64) -> Option<Build> {
         let is_other = self.build.executable() != Executable::new(executable);
         if self.awaits_first_switch && is_other { Some(self.build) } else { None }
@@ -150,8 +151,9 @@ pub(super) struct RecordPlan {
     pub(super) forgets_stop_state: bool,
     /// Whether there is no record yet, and the first command has to create one.
     pub(super) stores_at_first_command: bool,
-    /// Whether the program asks for one build at a time, and the member knows of no build in charge.
-    pub(super) awaits_first_switch: bool,
+    /// See [`FoundState::may_change_rules`].
+    pub(super) may_change_rules: bool,
+    pub(super) knows_build_in_charge: bool,
 }
 
 /// How far a member may rely on the state that it starts with, and on its replay.
@@ -320,7 +322,8 @@ impl Start<'_> {
             forgets_skipped: replaces_build_unchecked,
             forgets_stop_state: !compares,
             stores_at_first_command: self.rules.can_compare() && !self.has_record(),
-            awaits_first_switch: self.found.wants_one_build && !self.knows_build_in_charge(),
+            may_change_rules: self.found.may_change_rules,
+            knows_build_in_charge: self.knows_build_in_charge(),
         }
     }
 

@@ -175,7 +175,7 @@ impl StateGuard {
             self.foreign_commands = ForeignCommands::new(DatabaseStart::TakeOver);
             self.record.on_database_switched(index);
         }
-        self.record.on_switch(index);
+        self.record.on_switch(index, charge.release.is_none());
     }
 
     /// See [`Record::knows_later_switch`].
