@@ -174,7 +174,14 @@ async fn view_when(admin: &EntityAdmin, holds: impl Fn(&ClusterView) -> bool) ->
 
 /// Returns the hosts of a new cluster, of whose shards the old build is in charge.
 async fn found(site: &Site, hosts: u64, options: &EntityOptions) -> Outcome<Vec<EntityHost<old::Bank>>> {
-    let hosts = try_join_all((1..=hosts).map(|id| start(site.host(id).executable(OLD), options))).await?;
+    found_hosts((1..=hosts).map(|id| site.host(id)), options).await
+}
+
+async fn found_hosts(
+    builders: impl Iterator<Item = HostBuilder>,
+    options: &EntityOptions,
+) -> Outcome<Vec<EntityHost<old::Bank>>> {
+    let hosts = try_join_all(builders.map(|builder| start(builder.executable(OLD), options))).await?;
     for host in &hosts {
         host.admin().wait_until_balanced().await?;
         wait_until_in_charge(host.admin()).await;
@@ -436,7 +443,8 @@ async fn shard_that_has_panicked_is_handed_over_to_a_corrected_build() -> Outcom
 async fn salvage_at_a_standby_runs_no_command_of_the_build_in_charge() -> Outcome {
     let site = Site::of(3)?;
     let options = EntityOptions::new(1);
-    let mut old = found(&site, 3, &options).await?;
+    // The standby would fetch a quiet snapshot, and then lack no command.
+    let mut old = found_hosts((1..=3).map(|id| site.host(id).snapshot_every(1_000_000)), &options).await?;
     let canary = replace_last::<new::Bank>(&mut old, site.host(3).executable(NEW), &options).await?;
     wait_until_ready(canary.admin()).await;
     let member = canary.admin().host().admins().remove(1);
@@ -450,16 +458,11 @@ async fn salvage_at_a_standby_runs_no_command_of_the_build_in_charge() -> Outcom
     join_all(old.iter().map(EntityHost::shutdown)).await;
 
     let alone = start::<new::Bank>(site.host(3).executable(NEW), &options).await?;
-    let backup = match salvage(&alone.admin().with_timeout(PATIENCE)).await {
-        // The standby has fetched the snapshot of a quiet leader meanwhile.
-        Ok(backup) => backup,
-        Err(refusal) => {
-            assert!(refusal.to_string().contains("Start this host with that build"), "{refusal}");
-            alone.shutdown().await;
-            let earlier = start::<old::Bank>(site.host(3).executable(OLD), &options).await?;
-            salvage(&earlier.admin().with_timeout(PATIENCE)).await?
-        }
-    };
+    let refusal = salvage(&alone.admin().with_timeout(PATIENCE)).await.err().ok_or("the standby has given a state")?;
+    assert!(refusal.to_string().contains("Start this host with that build"), "{refusal}");
+    alone.shutdown().await;
+    let earlier = start::<old::Bank>(site.host(3).executable(OLD), &options).await?;
+    let backup = salvage(&earlier.admin().with_timeout(PATIENCE)).await?;
     let restored = LocalEntityCluster::<new::Bank>::start(1, options).await?;
     let pieces = futures_util::stream::iter([Ok(backup.into())]);
     let report = restored.admin(1).restore(pieces, std::time::SystemTime::now()).await?.salvage.ok_or("no report")?;

@@ -327,6 +327,12 @@ fn no_replay_is_ordered_if_a_snapshot_has_all_commands() {
 }
 
 #[test]
+fn advice_after_a_hand_over_does_not_ask_for_another_one() {
+    let giver = Report { duty: Duty::HandsOver { has_stored_all: true }, snapshot: at(5), ..serving(OLD) };
+    assert_waits(plan(&[standby(NEW, 5), standby(NEW, 5), giver]), "has handed its state over on node 3");
+}
+
+#[test]
 fn replay_waits_for_every_newer_state() {
     let fetching = "the members fetch the last state of build 0000000a";
     let handing_over = |has_stored_all| Report { duty: Duty::HandsOver { has_stored_all }, ..serving(OLD) };
