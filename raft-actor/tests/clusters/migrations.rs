@@ -253,7 +253,9 @@ async fn backup_without_a_build_in_charge_is_migrated_once() {
 async fn schema_in_the_release_that_ends_mixed_builds_runs_no_old_command() {
     const REASON: &str = "start the earlier build on all nodes";
     let site = Site::new(1);
-    let old = start::<Euros>(site.host::<Euros>(1).allow_mixed_builds()).await;
+    // The directory of an earlier release refuses no second executable. With one number for both builds, neither does this one.
+    let start_old = || start::<Euros>(site.host::<Cents>(1).allow_mixed_builds());
+    let old = start_old().await;
     deposit(&old, "ann", 3).await;
     old.shutdown().await;
     let new = site.start::<Cents>(1).await;
@@ -261,14 +263,14 @@ async fn schema_in_the_release_that_ends_mixed_builds_runs_no_old_command() {
     assert!(format!("{halt:?}").contains(REASON), "{halt:?}");
     new.shutdown().await;
 
-    let old = start::<Euros>(site.host::<Euros>(1).allow_mixed_builds()).await;
+    let old = start_old().await;
     deposit(&old, "ann", 1).await;
     old.admin().snapshot().await.expect("it has a state");
     deposit(&old, "ann", 1).await;
     old.shutdown().await;
     let error = site.host::<Cents>(1).start(Cents::default()).await.expect_err("a command follows the snapshot");
     assert!(error.to_string().contains(REASON), "{error}");
-    assert_eq!(site.start::<Euros>(1).await.euros().await.expect("it finds its state"), only_ann(5));
+    assert_eq!(start_old().await.euros().await.expect("it finds its state"), only_ann(5));
 }
 
 #[actix_rt::test]

@@ -76,7 +76,9 @@ fn used_cluster_serves_and_warns_while_no_build_is_in_charge() {
     (0..2).for_each(|at| await_warning(site, at, "Node 3 does not answer: start it with the executable of node 1"));
     assert_eq!(site.call(0, "pay", 2), 200);
 
-    site.start(2, Release::NewFee, &[]);
+    site.start(2, Release::NewFee, &["--allow-mixed-builds"]);
+    site.await_ready(2);
+    site.restart(2, Release::NewFee, Signal::Terminate, &[]);
     let advice = "Node 3 runs another build: restart it with a copy of the executable of node 1";
     for at in 0..3 {
         await_warning(site, at, advice);
