@@ -206,7 +206,15 @@ restart_together() {
   done
   for pod in $old_pods; do
     saves_in_time "$@" >&2 || { echo "no pod was stopped" >&2 && exit 1; }
-    case $own in *'"is_standby":true'*) ;; *) serving_pod=$pod ;; esac
+    case $own in
+      # Each new pod would refuse its data directory.
+      *'"in_charge":null'* | *'"lacks_build_in_charge":true'*)
+        echo "no pod was stopped, because no build is in charge yet; raftctl status in $pod says what to do" >&2
+        exit 1
+        ;;
+      *'"is_standby":true'*) ;;
+      *) serving_pod=$pod ;;
+    esac
   done
   old_template=$(kubectl "$@" get pod "${serving_pod:-$pod}" -o jsonpath='{.metadata.labels.controller-revision-hash}')
   way_back=$(kubectl "$@" get controllerrevision "$old_template" -o jsonpath='{.revision}')

@@ -14,12 +14,16 @@ use super::user_text::printable;
 const SENTENCES_MAX: usize = 12;
 const NAMED_MAX: usize = 16;
 
-/// Returns a sentence for each build in charge, each set of standbys and each reason to wait. Without a rollout, there is none.
+/// Like [`describe_builds`], but returns nothing without a rollout.
 pub(super) fn describe_rollout(listing: &Groups) -> Vec<String> {
+    let is_settled =
+        listing.groups.iter().all(|group| group.raft.standbys.is_empty() && group.raft.switch_waits.is_none());
+    if is_settled { Vec::new() } else { describe_builds(listing) }
+}
+
+/// Returns a sentence for each build in charge, each set of standbys and each reason to wait.
+pub(super) fn describe_builds(listing: &Groups) -> Vec<String> {
     let rows = listing.groups.iter().map(|group| (group.shard.map_or(group.raft.group.get(), u64::from), &group.raft));
-    if rows.clone().all(|(_, row)| row.standbys.is_empty() && row.switch_waits.is_none()) {
-        return Vec::new();
-    }
     let mut by_sentence = BTreeMap::<(u8, String), Vec<u64>>::new();
     for (number, row) in rows {
         let sentences = [
@@ -90,6 +94,13 @@ mod tests {
                 "In group 1, the switch waits: node 2 holds it."
             ]
         );
+    }
+
+    #[test]
+    fn build_in_charge_is_named_without_a_rollout() {
+        let groups = json!({ "groups": [{ "group": 1, "voters": [1], "learners": [], "build_in_charge": "a" }] });
+        let lines = super::describe_builds(&serde_json::from_value(groups).expect("valid"));
+        assert_eq!(lines, ["In group 1, build a is in charge."]);
     }
 
     #[test]

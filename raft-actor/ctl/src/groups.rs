@@ -21,12 +21,12 @@ pub(super) fn status(node: &NodeClient, out: Printer) -> Result<(), Failure> {
     let status = node.status()?;
     let text = || {
         let mut text = tables::format_status(&status);
-        // The status is that of one group, and a rollout concerns all groups of the host.
+        // The status is that of one group, and a release concerns all groups of the host.
         if node.group().is_none()
             && status.whole_host.is_some()
             && let Ok(listing) = node.get::<Groups>("/raft/groups")
         {
-            text.extend(builds::describe_rollout(&listing).into_iter().map(|line| format!("\n{line}")));
+            text.extend(builds::describe_builds(&listing).into_iter().map(|line| format!("\n{line}")));
         }
         text
     };

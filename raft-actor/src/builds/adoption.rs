@@ -49,17 +49,14 @@ impl Obstacle {
         }
     }
 
-    fn advice(self, common: &CommonBuild, member: &Member<'_>) -> String {
+    fn advice(self, common: &CommonBuild) -> String {
         let executable = common.describe();
-        // Only a build that asks for one build at a time refuses its successor.
-        let is_wanted = member.report.is_some_and(|report| report.is_wanted);
         match self {
             Self::Silent => format!("start it with {executable}, or remove it"),
-            Self::OtherBuild if is_wanted => format!(
-                "restart it with a copy of {executable}, which must have the same rules. Give it the option allow_mixed_builds for that \
-                 one start"
+            Self::OtherBuild => format!(
+                "restart it with a copy of {executable}, which must have the same rules. If it refuses, give it the option \
+                 allow_mixed_builds for that one start"
             ),
-            Self::OtherBuild => format!("restart it with a copy of {executable}"),
             Self::AllowsMixedBuilds | Self::HoldsSwitch => "restart it without that option".to_owned(),
         }
     }
@@ -112,7 +109,7 @@ pub(crate) fn describe_missing_charge(group: &Group<'_>, waits_for: Option<&str>
         let obstacles =
             group.members.iter().filter_map(|member| Some((member, Obstacle::of(member, &common.release)?)));
         for (member, obstacle) in obstacles.take(ADVISED_MAX) {
-            steps.push(format!("Node {} {}: {}", member.id, obstacle.cause(), obstacle.advice(&common, member)));
+            steps.push(format!("Node {} {}: {}", member.id, obstacle.cause(), obstacle.advice(&common)));
         }
     }
     if steps.is_empty() {

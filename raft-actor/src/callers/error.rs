@@ -471,7 +471,7 @@ fn not_served(has_stalled_switch: bool, otherwise: String) -> String {
     if !has_stalled_switch {
         return otherwise;
     }
-    "the group serves no request at the moment, because it waits for a build; raftctl status says why, and what to do"
+    "the group cannot serve this request at the moment, because it waits for a build; raftctl status says why, and what to do"
         .to_owned()
 }
 

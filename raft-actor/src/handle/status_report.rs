@@ -44,7 +44,7 @@ use super::{Conflict, JoiningNode, RaftAdmin, Status};
 /// | `longest_silence_ms` | the longest time that this node has waited for a message from a leader, since the node started |
 /// | `versions`, `http` | by node id, the version of each member's program and where it serves HTTP, as far as known |
 /// | `removed_http` | by node id, where the last eight removed nodes served HTTP; absent if this process has seen no removal |
-/// | `whole_host` | only over HTTP, from a host of several groups: `save_at_stop_ms` (the sum), `stop_timeout_ms`, `has_failed_trial` (any group), `is_standby` (all groups) |
+/// | `whole_host` | only over HTTP, from a host of several groups: `save_at_stop_ms` (the sum), `stop_timeout_ms`, `has_failed_trial` and `lacks_build_in_charge` (any group), `is_standby` (all groups) |
 #[derive(Debug, Clone, Serialize)]
 pub struct StatusReport {
     #[serde(flatten)]

@@ -68,6 +68,7 @@ impl EarlierRuns {
         let applied = loaded.covered.position.index;
         let mut facts = StateFacts {
             applied,
+            has_results: !loaded.sessions.is_unused(),
             revision: loaded.sessions.versions().revision,
             charge: loaded.sessions.charge.clone(),
             foreign: self.foreign.clone(),

@@ -230,12 +230,14 @@ impl LoadedGroup<'_> {
         }
         let group = self.opening.group;
         let actors = self.opening.traits.actors.clone();
-        let has_build_in_charge = self.progress.sessions.charge.release.is_some();
-        let executable = if has_build_in_charge { None } else { self.opening.protected_executable() };
+        let charge = self.progress.sessions.charge.clone();
+        let executable = self.opening.protected_executable();
         let mut past = self.past;
         let open = move |opened: &mut OpenedGroup| {
             let record = past.record.insert(RecordFile::open(&opened.snapshots, home.directory)?);
-            refuse_second_executable(record, executable)?;
+            if !record.summary().confirms(&charge) {
+                refuse_second_executable(record, executable)?;
+            }
             past.notes = home.apply_notes(group, opened.recovered.log.last());
             actors.iter().for_each(|actors| record.note_actors(actors));
             if let Some(snapshot) = opened.snapshots.newest()

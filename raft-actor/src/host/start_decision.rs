@@ -51,6 +51,8 @@ pub(super) struct LogFacts {
 pub(super) struct StateFacts {
     /// The last entry of the state.
     pub(super) applied: LogIndex,
+    /// Whether the state has applied a command.
+    pub(super) has_results: bool,
     /// The revision that the group uses at that entry.
     pub(super) revision: u32,
     /// The build in charge at that entry.
@@ -142,12 +144,21 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
     let rules = guard_rules(executable, config, traits, &machine, &log);
     let is_standby = state.foreign.is_some();
     let failed_at = failed_entry(&state);
-    let StateFacts { applied, charge, foreign, is_emptied, record, loss, .. } = state;
+    let StateFacts { applied, has_results, charge, foreign, is_emptied, record, loss, .. } = state;
     let is_in_charge = !is_standby && charge.release.is_some();
     let may_change_rules = config.builds.may_change_rules();
     let switched_at = charge.since;
-    let found =
-        FoundState { applied, record, loss, is_standby, is_in_charge, may_change_rules, switched_at, is_emptied };
+    let found = FoundState {
+        applied,
+        has_results,
+        record,
+        loss,
+        is_standby,
+        is_in_charge,
+        may_change_rules,
+        switched_at,
+        is_emptied,
+    };
     let guard = GuardStart::judge(&rules, &found);
 
     let losses = traits.loss_rules(executable, rules.is_strict, config.accepts_replay_of.clone());

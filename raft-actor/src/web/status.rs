@@ -60,6 +60,8 @@ struct WholeHost {
     stop_timeout_ms: u64,
     /// In any group.
     has_failed_trial: bool,
+    /// In any group that asks for one.
+    lacks_build_in_charge: bool,
     /// In every group that has a build in charge.
     is_standby: bool,
 }
@@ -76,6 +78,7 @@ impl WholeHost {
             save_at_stop_ms: millis(builds.iter().map(|its| its.snapshot_time).sum()),
             stop_timeout_ms: millis(first.stop_timeout),
             has_failed_trial: builds.iter().any(|its| its.has_failed_trial),
+            lacks_build_in_charge: builds.iter().any(|its| its.in_charge.is_none()),
             is_standby: builds.iter().all(|its| its.is_standby),
         })
     }

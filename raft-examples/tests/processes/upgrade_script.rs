@@ -132,6 +132,13 @@ fn pods_stop_together_only_if_each_stores_its_state_in_time() {
 }
 
 #[test]
+fn no_pod_stops_together_while_no_build_is_in_charge() {
+    for fields in [r#""snapshot_ms":20,"in_charge":null"#, r#""save_at_stop_ms":20,"lacks_build_in_charge":true"#] {
+        assert_eq!(run_together(fields, ENTITIES, "UPDATED=3"), (false, String::new()), "{fields}");
+    }
+}
+
+#[test]
 fn old_build_starts_again_if_the_new_one_cannot_take_the_state() {
     let way_back =
         "deleted raft-kv-0 raft-kv-1\nundone --to-revision=7\ndeleted -l app=raft-kv,controller-revision-hash=new";

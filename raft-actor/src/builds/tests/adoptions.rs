@@ -85,7 +85,7 @@ fn warning_names_each_member_and_what_to_do() {
     group.members[4].report = None;
     let steps = [
         "Node 1 runs another build: restart it with a copy of the executable of node 2 (build 0000000a), which must have the same rules",
-        "Give it the option allow_mixed_builds for that one start",
+        "If it refuses, give it the option allow_mixed_builds for that one start",
         "Node 3 allows mixed builds: restart it without that option",
         "Node 4 holds the switch, or limits the version of commands: restart it without that option",
         "Node 5 does not answer: start it with the executable of node 2 (build 0000000a), or remove it",

@@ -401,11 +401,9 @@ impl Builds {
 
     /// Returns whether this member has seen no command, in this run or an earlier one.
     ///
-    /// A snapshot does not say that. But commands move the log time and leave their variants, and nothing else moves the log time of a
-    /// group that [is being founded](BuildCondition::is_founding).
+    /// A snapshot does not say that. But only commands move the log time of a group that [is being founded](BuildCondition::is_founding).
     fn is_unused(&self, log_time: &LogTime) -> bool {
-        let (time_ms, _) = self.sessions.time_and_version();
-        time_ms == 0 && !log_time.has_commands_after_snapshot() && self.sessions.lock().variants.is_empty()
+        !log_time.has_commands_after_snapshot() && self.sessions.lock().is_unused()
     }
 
     /// Returns whether a leader has to keep asking: for the first switch or the last one, or whether a member has returned.

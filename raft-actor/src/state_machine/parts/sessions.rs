@@ -269,6 +269,11 @@ impl Sessions {
         self.time_ms
     }
 
+    /// Returns whether no command has left a trace. Commands move the log time, and leave their variants.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.time_ms == 0 && self.variants.is_empty()
+    }
+
     /// Returns the number of clients that are remembered.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {

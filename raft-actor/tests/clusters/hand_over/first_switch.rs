@@ -52,6 +52,21 @@ fn new_group_has_its_build_in_charge_before_its_first_command() {
 }
 
 #[test]
+fn odd_founder_with_a_snapshot_takes_the_executable_of_the_others() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let nodes = join_all([(1, OLD), (2, OLD), (3, NEW)].map(|(id, build)| start(site.host(id, build)))).await;
+        site.clock.sleep(SETTLING).await;
+        nodes[2].snapshot().await.expect("it has applied the first entries");
+        nodes[2].shutdown().await;
+        start(site.host(3, NEW)).await.shutdown().await;
+        let copy = start(site.host(3, OLD)).await;
+        copy.pay().await.expect("all founders have one build");
+        assert_eq!(copy.sum().await.expect("all nodes run"), 1);
+    });
+}
+
+#[test]
 fn members_that_differ_get_no_build_in_charge_until_a_repair() {
     in_virtual_time(async {
         let site = Site::new(3);

@@ -112,6 +112,21 @@ fn call_that_does_not_outlast_the_pause_learns_of_it() {
 }
 
 #[test]
+fn second_executable_is_refused_before_a_snapshot_says_that_builds_mix() {
+    in_virtual_time(async {
+        let site = Site::new(3);
+        let nodes = large_group(&site).await;
+        join_all(nodes.iter().map(|node| node.shutdown())).await;
+        let mixed = join_all([1, 2, 3].map(|id| start(slow_host(&site, id, OLD).allow_mixed_builds()))).await;
+        site.clock.sleep(SAVE_TIME / 2).await;
+        assert!(mixed[0].status().builds.is_none());
+        site.kill(&mixed[0]).await;
+        let error = slow_host(&site, 1, NEW).start(Till::default()).await.expect_err("nothing protects this release");
+        assert!(matches!(error, raft_actor::StartError::SecondExecutable { .. }), "{error}");
+    });
+}
+
+#[test]
 fn restart_together_lets_the_state_pass() {
     in_virtual_time(async {
         let site = Site::new(3);

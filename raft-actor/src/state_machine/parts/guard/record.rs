@@ -114,7 +114,7 @@ pub(super) struct Record {
     /// See [`FoundState::may_change_rules`](super::start_decision::FoundState::may_change_rules).
     may_change_rules: bool,
     knows_build_in_charge: bool,
-    /// Whether the state comes from a snapshot, a database or a command. Otherwise another executable has no result to change.
+    /// Whether a command has led to the state, here or on another member. Otherwise another executable has no result to change.
     has_state: bool,
 }
 
@@ -136,7 +136,7 @@ impl Record {
             lacks_record: plan.stores_at_first_command,
             may_change_rules: plan.may_change_rules,
             knows_build_in_charge: plan.knows_build_in_charge,
-            has_state: start.applied > LogIndex::ZERO,
+            has_state: plan.has_results,
         };
         record.share_origin(setup.rules.replays_through.term);
         record.content.states.retain(|state| state.position.index > start.applied);
@@ -376,7 +376,9 @@ impl Record {
         let own = self.own.map(Build::executable);
         let has_been_in_charge = own.is_some() && self.content.in_charge == own;
         let is_recorded = has_been_in_charge && self.content.in_charge_since == Some(index);
-        self.knows_build_in_charge = !ends || self.knows_later_switch(index);
+        if !self.knows_later_switch(index) {
+            self.knows_build_in_charge = !ends;
+        }
         self.store_wait_for_switch();
         if !is_recorded && !self.knows_later_switch(index) {
             self.content.in_charge = own;

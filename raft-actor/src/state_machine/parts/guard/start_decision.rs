@@ -4,6 +4,7 @@ use raft_actor_core::LogIndex;
 
 use super::origin::Origin;
 use super::rules::{GuardRules, name_of_replay};
+use crate::builds::Charge;
 use crate::callers::Fault;
 use crate::executable::{Build, Executable};
 
@@ -15,6 +16,8 @@ const FIRST_ENTRY: LogIndex = LogIndex::new(1);
 pub(crate) struct FoundState {
     /// The last entry of the state that the machine has loaded.
     pub(crate) applied: LogIndex,
+    /// Whether that state has applied a command.
+    pub(crate) has_results: bool,
     /// `None` if the member has no data directory.
     pub(crate) record: Option<FoundRecord>,
     pub(crate) loss: SnapshotLoss,
@@ -53,6 +56,12 @@ pub(crate) struct FoundRecord {
 }
 
 impl FoundRecord {
+    /// Returns whether a build is in charge of the loaded state, which has this `charge`, and no later switch is recorded. A later one
+    /// may have allowed mixed builds.
+    pub(crate) fn confirms(&self, charge: &Charge) -> bool {
+        charge.release.is_some() && self.in_charge_since <= Some(charge.since)
+    }
+
     /// Returns the build that has to run here until the first switch, if `executable` is another one.
     ///
     /// Without a build in charge, nothing keeps two builds from running the same commands. The upgrade that brings this library has to
@@ -154,6 +163,8 @@ pub(super) struct RecordPlan {
     /// See [`FoundState::may_change_rules`].
     pub(super) may_change_rules: bool,
     pub(super) knows_build_in_charge: bool,
+    /// See [`FoundState::has_results`].
+    pub(super) has_results: bool,
 }
 
 /// How far a member may rely on the state that it starts with, and on its replay.
@@ -252,9 +263,12 @@ impl Start<'_> {
         if self.found.is_in_charge && !is_recorded && !knows_later_switch { switch } else { None }
     }
 
-    /// After a crash, the switch may be only in the log.
+    /// The last switch may be only in the log. The record then says whether it has left a build in charge.
     fn knows_build_in_charge(&self) -> bool {
-        self.found.is_in_charge || self.found.is_standby || self.record.in_charge_since > Some(self.found.applied)
+        if self.record.in_charge_since > Some(self.found.applied) {
+            return !self.record.awaits_first_switch;
+        }
+        self.found.is_in_charge || self.found.is_standby
     }
 
     fn is_rolled_back(&self) -> bool {
@@ -324,6 +338,7 @@ impl Start<'_> {
             stores_at_first_command: self.rules.can_compare() && !self.has_record(),
             may_change_rules: self.found.may_change_rules,
             knows_build_in_charge: self.knows_build_in_charge(),
+            has_results: self.found.has_results,
         }
     }
 
