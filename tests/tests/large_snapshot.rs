@@ -118,7 +118,12 @@ async fn large_snapshot_transfers_in_bounded_memory() {
     hosts.options.reconnect_delay_max = Duration::from_millis(20);
     let mesh = ProxyMesh::between(&mut hosts.ports, 3);
     let start = |host: HostBuilder| {
-        host.log_segment_bytes(1 << 20).log_tail(0).snapshot_every(1_000_000).start(LargeState::default())
+        // A late first switch would bring a later snapshot, with which the transfer begins again.
+        host.allow_mixed_builds()
+            .log_segment_bytes(1 << 20)
+            .log_tail(0)
+            .snapshot_every(1_000_000)
+            .start(LargeState::default())
     };
     let mut hosts = hosts.found(start).await;
     let leader = hosts.leader().await;

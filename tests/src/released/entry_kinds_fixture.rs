@@ -33,9 +33,8 @@ const DIARY: u64 = 1;
 const BADGE: u64 = 2;
 const TALLY: u64 = 3;
 const ANSWERS_FILE: &str = "/answers/entry_kinds.json";
-/// The numbers of the executables that write the data, and that read it.
-const WRITER: u64 = 1;
-const READER: u64 = 2;
+/// The data of the releases through 0.1.6 has the number 1. Later data would refuse a second executable, so its writer has this one too.
+const EXECUTABLE: u64 = 2;
 const KEY_LIFETIME: Duration = Duration::from_secs(3 * 3600);
 /// The text at which a handler panics, unless its build is corrected.
 const BLOT: &str = "blot";
@@ -149,11 +148,13 @@ struct Answers {
     snapshot: Json,
 }
 
-async fn start(disks: &Disks, executable: u64) -> RaftHost {
-    let builder = host_builder(1, disks, &LocalNetwork::default());
-    // The scenario is a log without a build in charge.
-    let builder = if executable == WRITER { builder.allow_mixed_builds() } else { builder };
-    builder.executable(executable).start_host().await.expect("the host starts")
+fn builder(disks: &Disks) -> HostBuilder {
+    host_builder(1, disks, &LocalNetwork::default()).executable(EXECUTABLE)
+}
+
+/// The scenario is a log without a build in charge.
+async fn start_writer(disks: &Disks) -> RaftHost {
+    builder(disks).allow_mixed_builds().start_host().await.expect("the host starts")
 }
 
 /// The states are checked only on request, so that each run writes the same entries.
@@ -174,7 +175,7 @@ async fn await_entry(disks: &Disks, group: u64, what: &str, is_wanted: impl Fn(&
 
 /// A purge concerns all groups of a host, so this group comes first.
 async fn write_tally(disks: &Disks) {
-    let host = start(disks, WRITER).await;
+    let host = start_writer(disks).await;
     let tally = host.create_group(TALLY, Tally { sum: 0, can_save: false }, options()).await.expect("it is new");
     let tally = tally.with_timeout(WAIT_MAX);
     tally.write_once("before", 1, 1).await.expect("it is answered");
@@ -192,12 +193,12 @@ async fn write_tally(disks: &Disks) {
 }
 
 async fn write_badge(disks: &Disks) {
-    let host = start(disks, WRITER).await;
+    let host = start_writer(disks).await;
     let badge = host.create_group(BADGE, Badge(1), options()).await.expect("it is new");
     badge.with_timeout(WAIT_MAX).write(()).await.expect("it is answered");
     kill(host, disks).await;
 
-    let host = start(disks, WRITER).await;
+    let host = start_writer(disks).await;
     let badge = host.open_group(BADGE, Badge(2), options()).await.expect("it opens");
     assert_eq!(badge.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 2);
     await_entry(disks, BADGE, "the member writes its notice", |entry| entry.ends_with(b"\0own")).await;
@@ -240,7 +241,7 @@ pub(super) async fn write() -> Disks {
     write_tally(&running).await;
     write_badge(&running).await;
 
-    let host = start(&running, WRITER).await;
+    let host = start_writer(&running).await;
     let diary = host.create_group(DIARY, Diary::default(), options().key_lifetime(KEY_LIFETIME)).await;
     let diary = diary.expect("it is new").with_timeout(WAIT_MAX);
     write_diary(&diary).await;
@@ -285,7 +286,7 @@ async fn check_tally(host: &RaftHost) {
 pub async fn continue_entry_kinds(disks: &Disks) {
     let answers = disks[&1].with_durable(Path::new(ANSWERS_FILE), |bytes| serde_json::from_slice::<Answers>(bytes));
     let answers = answers.expect("it was written").expect("it is JSON");
-    let host = start(disks, READER).await;
+    let host = builder(disks).start_host().await.expect("the host starts");
 
     let corrected = Diary { is_corrected: true, ..Diary::default() };
     let diary = host.open_group(DIARY, corrected, options()).await.expect("it opens").with_timeout(WAIT_MAX);

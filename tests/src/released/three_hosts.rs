@@ -62,8 +62,9 @@ impl ThreeHosts {
     }
 
     /// Returns the builder of a host that writes a log without a build in charge, as the releases through 0.1.6 do by default.
+    /// Unlike their directories, this one would refuse another executable, so it gets the number of the successor.
     pub(super) fn mixed_writer(&self, host: u64) -> HostBuilder {
-        self.builder(host, WRITER).allow_mixed_builds()
+        self.builder(host, SUCCESSOR).allow_mixed_builds()
     }
 
     /// Starts each host with the builder and the state machine that `prepare` returns for its id.

@@ -220,10 +220,14 @@ impl<'a> Operator<'a> {
 
     /// Asks as `/health/ready` does, and returns the last answer.
     pub(super) fn is_ready(&mut self, node: NodeId) -> bool {
+        self.probe_readiness(node) && self.is_current(node)
+    }
+
+    fn probe_readiness(&mut self, node: NodeId) -> bool {
         let is_ready = Rc::clone(&self.servers.borrow()[&node].is_ready);
         let was_ready = is_ready.get();
         self.spawn(node, async move |process| is_ready.set(process.is_ready().await));
-        was_ready && self.is_current(node)
+        was_ready
     }
 
     /// Returns whether each member runs the target, and serves with it.
@@ -383,8 +387,16 @@ impl<'a> Operator<'a> {
     fn end_detours(&mut self) {
         for node in self.machines.ids() {
             let Some(detour) = self.servers.borrow()[&node].detour.clone() else { continue };
-            let is_running = self.runs(node, &detour);
-            if is_running && (detour.allows_mixed_builds || self.all_builds(node, |its| its.in_charge.is_some())) {
+            if !self.runs(node, &detour) {
+                continue;
+            }
+            let is_done = if detour.allows_mixed_builds {
+                // An operator who does not wait for the end of the replay is refused again.
+                self.probe_readiness(node) || self.chance.happens(10_000)
+            } else {
+                self.all_builds(node, |its| its.in_charge.is_some())
+            };
+            if is_done {
                 self.servers.borrow_mut().entry(node).and_modify(|server| server.detour = None);
                 self.restart(node, self.launch(node), Signal::Term);
             }
