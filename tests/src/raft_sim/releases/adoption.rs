@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_actor::consensus::{NodeId, Role};
-use raft_actor::handle::RepairOptions;
+use raft_actor::handle::{RepairError, RepairOptions};
 use raft_simulator::Violation;
 
 use super::checks::observe;
@@ -94,7 +94,11 @@ impl Operator<'_> {
         self.wait_for("repair_leads_to_the_first_switch", |operator| {
             if ticks % TICKS_WITH_ODD_MEMBER == 0 {
                 operator.spawn(source, async move |process| {
-                    drop(process.admin.repair(source, RepairOptions::default()).await);
+                    let outcome = process.admin.repair(source, RepairOptions::default()).await;
+                    // The odd member's snapshot may have given its state to a majority.
+                    if let Err(RepairError::NeedsForce { .. }) = outcome {
+                        drop(process.admin.repair(source, RepairOptions::default().force(true)).await);
+                    }
                 });
             }
             ticks += 1;
