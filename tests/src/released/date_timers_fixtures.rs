@@ -23,7 +23,7 @@ use super::Disks;
 use super::client_answers::WAIT_MAX;
 use super::disk_archive::write_file;
 use super::shared_groups_fixture::HOSTS;
-use super::three_hosts::{Ending, SUCCESSOR, ThreeHosts};
+use super::three_hosts::{Ending, ThreeHosts, reader_of};
 
 const ANSWERS_FILE: &str = "/answers/date_timers.json";
 const BRANCHES: [&str; 4] = ["north", "east", "south", "west"];
@@ -218,11 +218,12 @@ pub(super) async fn write(kind: LoansKind) -> Disks {
 /// # Panics
 /// If a state or a response differs from that of the writing build, a timer does not fire exactly once, or a request fails.
 pub async fn continue_date_timers(disks: &Disks, kind: LoansKind) {
+    let executable = reader_of(disks.values());
     for ending in Ending::BOTH {
         let cluster = ThreeHosts::copy_of(disks, ending);
         let answers = cluster.disks[&1].with_durable(Path::new(ANSWERS_FILE), |bytes| serde_json::from_slice(bytes));
         let views: Vec<LoansView> = answers.expect("it was written").expect("it is JSON");
-        let running = Running::start(kind, |host| cluster.builder(host, SUCCESSOR)).await;
+        let running = Running::start(kind, |host| cluster.builder(host, executable)).await;
         assert_eq!(running.views().await, views, "{ending:?}");
         for book in ["ada", "bob"].map(|reader| book(reader, DUE_YEARS[1])) {
             for (repeated, view) in running.lend(&book, DUE_YEARS[1]).await.into_iter().zip(&views) {
@@ -233,7 +234,7 @@ pub async fn continue_date_timers(disks: &Disks, kind: LoansKind) {
         running.end(&cluster, Ending::Stopped).await;
 
         let late_clock = || Clock::of(Arc::new(LateClock(Clock::start())));
-        let running = Running::start(kind, |host| cluster.builder(host, SUCCESSOR).clock(late_clock())).await;
+        let running = Running::start(kind, |host| cluster.builder(host, executable).clock(late_clock())).await;
         let books_of = |year| ["ada", "bob", "cy"].map(|reader| book(reader, year));
         running.await_recall(&book("cy", DUE_YEARS[1])).await;
         for view in running.views().await {

@@ -27,14 +27,13 @@ use super::client_answers::WAIT_MAX;
 use super::disk_archive::write_file;
 use super::shared_groups_fixture::host_builder;
 use super::snapshot_contents::snapshot_fields;
+use super::three_hosts::{WRITER, reader_of};
 use super::{Disks, commands, is_within};
 
 const DIARY: u64 = 1;
 const BADGE: u64 = 2;
 const TALLY: u64 = 3;
 const ANSWERS_FILE: &str = "/answers/entry_kinds.json";
-/// The data of the releases through 0.1.6 has the number 1. Later data would refuse a second executable, so its writer has this one too.
-const EXECUTABLE: u64 = 2;
 const KEY_LIFETIME: Duration = Duration::from_secs(3 * 3600);
 /// The text at which a handler panics, unless its build is corrected.
 const BLOT: &str = "blot";
@@ -148,13 +147,13 @@ struct Answers {
     snapshot: Json,
 }
 
-fn builder(disks: &Disks) -> HostBuilder {
-    host_builder(1, disks, &LocalNetwork::default()).executable(EXECUTABLE)
+fn builder(disks: &Disks, executable: u64) -> HostBuilder {
+    host_builder(1, disks, &LocalNetwork::default()).executable(executable)
 }
 
 /// The scenario is a log without a build in charge.
 async fn start_writer(disks: &Disks) -> RaftHost {
-    builder(disks).allow_mixed_builds().start_host().await.expect("the host starts")
+    builder(disks, WRITER).allow_mixed_builds().start_host().await.expect("the host starts")
 }
 
 /// The states are checked only on request, so that each run writes the same entries.
@@ -286,7 +285,7 @@ async fn check_tally(host: &RaftHost) {
 pub async fn continue_entry_kinds(disks: &Disks) {
     let answers = disks[&1].with_durable(Path::new(ANSWERS_FILE), |bytes| serde_json::from_slice::<Answers>(bytes));
     let answers = answers.expect("it was written").expect("it is JSON");
-    let host = builder(disks).start_host().await.expect("the host starts");
+    let host = builder(disks, reader_of(disks.values())).start_host().await.expect("the host starts");
 
     let corrected = Diary { is_corrected: true, ..Diary::default() };
     let diary = host.open_group(DIARY, corrected, options()).await.expect("it opens").with_timeout(WAIT_MAX);

@@ -27,6 +27,7 @@ use super::disk_archive::write_file;
 use super::entry_kinds_fixture::Tally;
 use super::raffle::{Raffle, RaffleMethods, RaffleView, TillMethods, raffle};
 use super::shared_groups_fixture::host_builder;
+use super::three_hosts::reader_of;
 
 const IN_LOG: u64 = 1;
 const AFTER_SNAPSHOT: u64 = 2;
@@ -196,7 +197,7 @@ async fn continue_raffle(disk: &SimDisk, host: HostBuilder) {
 /// If the state, a response or the keys of a job differ from those of the writing build, or a request fails.
 pub async fn continue_nested_actors(disks: &Disks) {
     let [in_log, after_snapshot, stopped] = [IN_LOG, AFTER_SNAPSHOT, STOPPED].map(|copy| &disks[&copy]);
-    continue_raffle(in_log, any_build(in_log, SUCCESSOR)).await;
+    continue_raffle(in_log, any_build(in_log, reader_of([in_log]))).await;
     check_successor_waits(after_snapshot, Raffle::default()).await;
     continue_raffle(after_snapshot, one_build(after_snapshot, WRITER)).await;
     continue_raffle(stopped, one_build(stopped, SUCCESSOR)).await;

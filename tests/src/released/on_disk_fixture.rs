@@ -3,18 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use raft_actor::RaftHandle;
+use raft_actor::{HostBuilder, RaftHandle};
 
-use super::three_hosts::{Ending, SUCCESSOR, ThreeHosts, WRITER};
+use super::three_hosts::{Ending, ThreeHosts, reader_of};
 use super::{ClientView, Disks};
 use crate::register::DiskRegister;
 
-async fn start(cluster: &ThreeHosts, executable: u64) -> Vec<RaftHandle<DiskRegister>> {
+async fn start(cluster: &ThreeHosts, builder: impl Fn(u64) -> HostBuilder) -> Vec<RaftHandle<DiskRegister>> {
     ThreeHosts::start(|host| {
-        let builder = if executable == WRITER { cluster.mixed_writer(host) } else { cluster.builder(host, executable) };
         // A disk has one process at a time, so the log and the state machine have to share it.
         let process = cluster.disks[&host].process();
-        (builder.disk(process.clone()), DiskRegister::open(process))
+        (builder(host).disk(process.clone()), DiskRegister::open(process))
     })
     .await
 }
@@ -24,7 +23,7 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     let mut views = BTreeMap::new();
     for ending in Ending::BOTH {
         let cluster = ThreeHosts::empty();
-        let nodes = start(&cluster, WRITER).await;
+        let nodes = start(&cluster, |host| cluster.mixed_writer(host)).await;
         let mut view = ClientView::default();
         view.write(&nodes[1], 12).await;
         nodes[1].snapshot().await.expect("there is space");
@@ -36,13 +35,15 @@ pub(super) async fn write() -> (Disks, BTreeMap<u64, ClientView>) {
     (disks, views)
 }
 
-/// Opens both clusters of [`Scenario::OnDisk`](super::Scenario::OnDisk) with another executable.
+/// Opens both clusters of [`Scenario::OnDisk`](super::Scenario::OnDisk) with the executable that they allow.
 ///
 /// # Panics
 /// If a value or a response has changed, or a request fails.
 pub async fn continue_on_disk(disks: &Disks, views: &BTreeMap<u64, ClientView>) {
     for ending in Ending::BOTH {
-        let nodes = start(&ThreeHosts::copy_of(disks, ending), SUCCESSOR).await;
+        let cluster = ThreeHosts::copy_of(disks, ending);
+        let reader = reader_of(disks.values());
+        let nodes = start(&cluster, |host| cluster.builder(host, reader)).await;
         let mut view = views[&ending.disk_of(1)].clone();
         for node in &nodes {
             view.check(node).await;

@@ -16,6 +16,16 @@ pub(super) const WRITER: u64 = 1;
 /// The number of the executable that opens the data.
 pub(super) const SUCCESSOR: u64 = 2;
 
+/// Returns the executable that opens a log without a build in charge. The directories of the releases through 0.1.6 take another one than
+/// their writer. Later ones record that they refuse it.
+pub(super) fn reader_of<'a>(disks: impl IntoIterator<Item = &'a SimDisk>) -> u64 {
+    const FIELD: &[u8] = b"awaits_first_switch";
+    let has_field = |bytes: &[u8]| bytes.windows(FIELD.len()).any(|window| window == FIELD);
+    let refuses =
+        |disk: &SimDisk| disk.files().iter().any(|path| disk.with_durable(path, has_field).unwrap_or_default());
+    if disks.into_iter().any(refuses) { WRITER } else { SUCCESSOR }
+}
+
 /// How the hosts of a cluster end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -62,9 +72,8 @@ impl ThreeHosts {
     }
 
     /// Returns the builder of a host that writes a log without a build in charge, as the releases through 0.1.6 do by default.
-    /// Unlike their directories, this one would refuse another executable, so it gets the number of the successor.
     pub(super) fn mixed_writer(&self, host: u64) -> HostBuilder {
-        self.builder(host, SUCCESSOR).allow_mixed_builds()
+        self.builder(host, WRITER).allow_mixed_builds()
     }
 
     /// Starts each host with the builder and the state machine that `prepare` returns for its id.
