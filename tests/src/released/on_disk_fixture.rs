@@ -11,9 +11,10 @@ use crate::register::DiskRegister;
 
 async fn start(cluster: &ThreeHosts, builder: impl Fn(u64) -> HostBuilder) -> Vec<RaftHandle<DiskRegister>> {
     ThreeHosts::start(|host| {
+        let builder = builder(host);
         // A disk has one process at a time, so the log and the state machine have to share it.
         let process = cluster.disks[&host].process();
-        (builder(host).disk(process.clone()), DiskRegister::open(process))
+        (builder.disk(process.clone()), DiskRegister::open(process))
     })
     .await
 }
