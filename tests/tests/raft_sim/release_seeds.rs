@@ -101,3 +101,13 @@ fn retry_gets_the_answer_of_an_accepted_replay() {
 fn unverified_snapshot_does_not_keep_the_awaited_one_out() {
     run_for_twelve_seconds(4_116_821_891_534);
 }
+
+/// In these runs, a follower stops and returns while its leader still waits for its workers.
+#[test]
+fn leader_that_is_about_to_stop_takes_no_command_for_a_member_that_returns() {
+    for seed in [270_109_040, 2_701_500_374] {
+        let config =
+            RunConfig { groups: 3, lasting: std::time::Duration::from_secs(12), ..RunConfig::of_releases(seed) };
+        run_releases(&config, false).unwrap_or_else(|failure| panic!("{config}: {failure}"));
+    }
+}

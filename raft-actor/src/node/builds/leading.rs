@@ -32,6 +32,9 @@ pub(super) struct Leading {
     takeover_until: Time,
     /// Whether the plan waits for an entry that the leader has appended by itself: its first one, or that of a revision.
     awaits_log: bool,
+    /// Whether other members have stopped since the leader announced its own stop. It then holds the commands until its end, because
+    /// those that return may not follow it before that.
+    stops_with_others: bool,
     /// The last text that was logged.
     waits_for: Option<String>,
 }
@@ -130,12 +133,13 @@ impl Leading {
         if !stopping.is_empty() && setup.charge.release.is_some() {
             let rule = rule_for(cx, own, reports);
             holds_commands |= rule.holds_commands;
+            self.stops_with_others |= cx.condition.stop.is_announced();
             if rule.lets_members_stop {
                 report.may_stop = stopping;
             }
         }
         own.leader = Some(report);
-        holds_commands
+        holds_commands || self.stops_with_others
     }
 
     /// Lets a pause begin only with the host's permit.
