@@ -52,7 +52,7 @@ pub(crate) use head::value_length;
 pub(crate) use json::{path_of_variant, to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
-pub(crate) use state_hash::{NESTED, hash_command, hash_in_order, hash_state, hash_value, split_nested};
+pub(crate) use state_hash::{NESTED, ValueToHash, hash_command, hash_in_order, hash_value, split_nested};
 pub(crate) use stream::{check, is_undecodable, read_state, write_state};
 use tokens::{Dialect, Tokens};
 use unwritten::UnwrittenField;

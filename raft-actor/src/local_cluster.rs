@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use raft_actor_core::{GroupId, NodeId, Settings};
 
@@ -13,7 +14,12 @@ use crate::host::{
 };
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
+use crate::state_machine::guard::CommandComparison;
 use crate::transport::LocalNetwork;
+
+mod test_comparison;
+
+pub use test_comparison::TestComparison;
 
 /// A cluster whose nodes all run in this process. Their ids begin at 1.
 ///
@@ -21,6 +27,10 @@ use crate::transport::LocalNetwork;
 /// logs are in memory; [`durable`](LocalClusterBuilder::durable) keeps them in a temporary directory, which is deleted
 /// together with the cluster. Dropping the cluster stops it. [`shutdown`](LocalCluster::shutdown) also waits until all
 /// threads have ended.
+///
+/// The nodes compare their states after each command. **If a handler is not deterministic, the cluster panics when it is dropped or
+/// shut down**, and names that command. So the test fails. [`compare_each_command`](LocalClusterBuilder::compare_each_command) has
+/// the limits, and turns that off.
 ///
 /// ```
 /// use raft_actor::{ApplyContext, LocalCluster, StateMachine};
@@ -69,10 +79,11 @@ pub struct LocalCluster<S: StateMachine> {
     /// Counts how often a node was started, so that each run gets another seed.
     starts: u64,
     directory: Option<tempfile::TempDir>,
+    comparison: Option<TestComparison>,
 }
 
 /// How long a test waits for a comparison of the states.
-const CHECK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Size of the log's files in bytes. It is small, so that the clusters of tests do not fill the disk.
 const LOG_SEGMENT_BYTES: u64 = 4 << 20;
@@ -91,6 +102,7 @@ pub struct LocalClusterBuilder {
     data_dir: Option<PathBuf>,
     apply_inline: bool,
     seed: Option<u64>,
+    comparison_time_max: Duration,
 }
 
 impl LocalClusterBuilder {
@@ -119,12 +131,23 @@ impl LocalClusterBuilder {
     /// See [`HostBuilder::one_build_at_a_time`](crate::HostBuilder::one_build_at_a_time).
     pub fn one_build_at_a_time(mut self) -> Self {
         self.member.builds.is_asked_for = true;
-        self.strict()
+        self
     }
 
     /// See [`HostBuilder::allow_mixed_builds`](crate::HostBuilder::allow_mixed_builds).
     pub fn allow_mixed_builds(mut self) -> Self {
         self.member.builds.allows_mixed_builds = true;
+        self
+    }
+
+    /// Sets how long each member may spend on comparing its state after single commands, from one
+    /// [state check](Self::check_state_every) to the next. It does not compare the further commands. **Zero turns the comparison off**, as
+    /// a benchmark needs, or a test whose members are meant to diverge. Default: 300 ms.
+    ///
+    /// Each comparison takes a [digest](StateMachine::digest) of the whole state, and lets a database commit. It needs two nodes, and does
+    /// not cover the responses. Its message contains the command.
+    pub fn compare_each_command(mut self, time_max: Duration) -> Self {
+        self.comparison_time_max = time_max;
         self
     }
 
@@ -145,9 +168,11 @@ impl LocalClusterBuilder {
     /// # Errors
     /// Fails for the same reasons as [`HostBuilder::start`](crate::HostBuilder::start).
     pub async fn start<S: StateMachine>(
-        self,
+        mut self,
         machine: impl Fn() -> S + Send + Sync + 'static,
     ) -> Result<LocalCluster<S>, StartError> {
+        let compares = self.nodes > 1 && !self.comparison_time_max.is_zero();
+        self.member.command_comparison = compares.then(|| CommandComparison::new(self.comparison_time_max));
         let directory = match (self.durable, &self.data_dir) {
             (true, None) => Some(tempfile::tempdir().map_err(temp_directory_error)?),
             (true | false, Some(_)) | (false, None) => None,
@@ -161,6 +186,7 @@ impl LocalClusterBuilder {
             joined: BTreeSet::new(),
             starts: 0,
             directory,
+            comparison: self.member.command_comparison.clone().map(TestComparison),
             builder: self,
         };
         for node in cluster.founders() {
@@ -213,6 +239,7 @@ impl<S: StateMachine> LocalCluster<S> {
             data_dir: None,
             apply_inline: false,
             seed: None,
+            comparison_time_max: TestComparison::TIME_MAX,
         }
     }
 
@@ -324,9 +351,8 @@ impl<S: StateMachine> LocalCluster<S> {
         futures_util::future::select_all(leading).await.0
     }
 
-    /// Fails a test if the nodes that run have different states, in any group. With
-    /// [`compare_each_command`](LocalClusterBuilder::compare_each_command), the message names the first command that they apply
-    /// differently.
+    /// Fails a test if the nodes that run have different states, in any group. The message names the first command that they
+    /// apply differently, if they have [compared](LocalClusterBuilder::compare_each_command) that one.
     ///
     /// # Panics
     /// Panics if the states differ or cannot be compared, or if a node cannot apply its log.
@@ -366,6 +392,11 @@ impl<S: StateMachine> LocalCluster<S> {
     pub async fn restart(&mut self, id: impl Into<NodeId>) -> Result<(), StartError> {
         let id = id.into();
         self.stop(id).await;
+        if self.data_dir().is_none()
+            && let Some(TestComparison(comparison)) = &self.comparison
+        {
+            comparison.forget_digests();
+        }
         let placement = Placement::on_thread(&self.thread);
         let mut member = self.builder.member.clone();
         member.builds.ends_with_process = self.builder.data_dir.is_none();
@@ -429,11 +460,27 @@ impl<S: StateMachine> LocalCluster<S> {
         self.builder.data_dir.as_deref().or(self.directory.as_ref().map(tempfile::TempDir::path))
     }
 
+    fn finish_comparison(&self) {
+        if let Some(comparison) = &self.comparison {
+            comparison.wait_for(&Vec::from_iter(self.members.values().map(RaftHandle::admin)));
+        }
+    }
+
     /// Shuts all nodes down, and waits until all threads have ended.
+    ///
+    /// # Panics
+    /// Panics if the nodes have applied a command differently.
     pub async fn shutdown(mut self) {
+        self.finish_comparison();
         for node in self.ids() {
             self.stop(node).await;
         }
         self.thread.stop_and_join();
+    }
+}
+
+impl<S: StateMachine> Drop for LocalCluster<S> {
+    fn drop(&mut self) {
+        self.finish_comparison();
     }
 }

@@ -87,5 +87,5 @@ fn routes(node: RunningNode<Sqlite>) -> Router {
 #[tokio::main]
 async fn main() -> ExitCode {
     let server = Server::new("sqlite_service", |node| Ok(Sqlite::open(node.state_dir()?, SCHEMA)?));
-    server.strict().serve_http(routes).run().await
+    server.serve_http(routes).run().await
 }

@@ -77,7 +77,7 @@ async fn start_node(id: u64, addresses: &[String], init: bool) -> Result<RaftHan
         .data_dir(format!("seats-{id}")) // an answered write is on the disks of a majority
         .transport(Tcp::bind(own_address)?)
         .peers(peers)
-        .supervised(); // a panic fails only its call, and a wrong state is not served; also turns on snapshots
+        .supervised(); // a panic fails only its call
     // A node refuses `found` once its cluster is founded. Without it, a node with an empty directory waits.
     let host = if init { host.found() } else { host };
     Ok(host.start(Seats::default()).await?)

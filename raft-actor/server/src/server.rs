@@ -326,18 +326,13 @@ impl<S: 'static, O: clap::Args + Send + Sync + 'static> Server<S, O> {
         self
     }
 
-    /// Makes the program [strict](HostBuilder::strict): a node whose state is proven wrong serves nothing.
-    pub fn strict(self) -> Self {
-        self.host(|host, _| host.strict())
-    }
-
-    /// Makes the program strict and [supervised](HostBuilder::supervised): a handler that panics fails its own call, and changes nothing.
+    /// Makes the program [supervised](HostBuilder::supervised): a handler that panics fails its own call, and changes nothing.
     pub fn supervised(self) -> Self {
         self.host(|host, _| host.supervised())
     }
 
     /// Lets [only one build](HostBuilder::one_build_at_a_time) run the commands, as is the default for every program with its own
-    /// handlers or functions. It also makes the program [strict](Self::strict). For an embedded node, call it before
+    /// handlers or functions. For an embedded node, call it before
     /// [`embed`](Self::embed). [DEPLOYING](raft_actor::manual::operate::deploying) shows a release.
     pub fn one_build_at_a_time(self) -> Self {
         self.host(|host, _| host.one_build_at_a_time())

@@ -2,6 +2,7 @@
 //! program. Variables stand for the edits, and a higher version of commands makes the library see a new build.
 
 use std::fs;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use actix_web::{Result, web};
 use raft_actor::prelude::*;
@@ -12,6 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const ELECTION_TIMEOUT_MS: u64 = 1000;
 const FRESH_START: &str = "run dev with --fresh";
+
+/// A build with the variable `COUNTS_RUNS` reads this in a handler, which so is not deterministic.
+static RUNS: AtomicU32 = AtomicU32::new(0);
 
 fn variable(name: &str) -> u32 {
     std::env::var(name).map_or(0, |text| text.parse().expect("a number"))
@@ -75,7 +79,7 @@ struct Till {
 impl Till {
     fn pay(&mut self, cents: Cents) {
         self.sum += cents.0 - variable("FEE");
-        self.payments.0 += 1;
+        self.payments.0 += if variable("COUNTS_RUNS") == 1 { RUNS.fetch_add(1, Ordering::Relaxed) } else { 1 };
     }
 
     fn sum(&self) -> u32 {
@@ -387,5 +391,22 @@ fn every_answer_of_the_application_varies_by_origin_if_one_is_allowed() {
         }
         let preflight = format!("{header}Access-Control-Request-Method: PUT\r\n");
         assert_eq!(count_vary(&dev, "OPTIONS /till", &preflight), 1, "{header}");
+    }
+}
+
+#[test]
+fn handler_that_is_not_deterministic_is_named() {
+    if serve() {
+        return;
+    }
+    for entities in [0, 1] {
+        let program = Program::test("handler_that_is_not_deterministic_is_named");
+        let mut dev = Dev(ProcessCluster::new(program, ELECTION_TIMEOUT_MS).with_dev(3));
+        dev.start(&[("COUNTS_RUNS", 1), ("ENTITIES", entities)]);
+        assert_eq!(dev.sums(), ["0"; 3]);
+        assert_eq!(dev.0.clients[0].send("POST", "/till", b"").expect("an answer").status, 200);
+        let names_handler = |line: &str| line.contains("after the command") && line.contains(r#""pay""#);
+        let is_advised = |line: &str| names_handler(line) && line.contains(FRESH_START);
+        eventually("dev names the handler", || dev.printed().lines().any(is_advised).then_some(()));
     }
 }

@@ -65,6 +65,7 @@ pub struct Sqlite {
     pub(crate) has_unwritten_settings: bool,
     pub(crate) applied_migrations: usize,
     pub(crate) is_supervised: bool,
+    asks_for_supervision: bool,
     /// Each snapshot or digest in progress has a clone.
     pub(crate) frozen: Arc<()>,
     /// The writer's generation when the readers were renewed.
@@ -118,6 +119,7 @@ impl Sqlite {
             has_unwritten_settings: false,
             applied_migrations: 0,
             is_supervised: false,
+            asks_for_supervision: true,
             frozen: Arc::default(),
             readers_generation: 0,
             commits: 0,
@@ -148,6 +150,14 @@ impl Sqlite {
         self.check_migrations()?;
         self.note_pending_migration();
         Ok(self)
+    }
+
+    /// Lets a function that panics in a command stop its member, and not only fail the call. With mixed builds, that keeps a member from
+    /// refusing a call that another build has applied. `supervised()` on the builder overrides this.
+    #[must_use]
+    pub fn unsupervised(mut self) -> Self {
+        self.asks_for_supervision = false;
+        self
     }
 
     /// Lists a function that commands and queries can call.
@@ -464,6 +474,10 @@ impl StateMachine for Sqlite {
 impl OnDisk for Sqlite {
     fn type_without_user_code(&self) -> Option<TypeId> {
         self.writer.functions.by_name.is_empty().then(TypeId::of::<Self>)
+    }
+
+    fn asks_for_supervision(&self) -> bool {
+        self.asks_for_supervision && !self.writer.functions.by_name.is_empty()
     }
 
     fn commit(&mut self, records: &Records) -> io::Result<()> {

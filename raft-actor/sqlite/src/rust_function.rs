@@ -29,8 +29,8 @@ use crate::{Rows, SqlError, Sqlite, Statement, Value};
 /// | The leader's build lacks the function, or the migration of its [`since`](Self::since) is pending | All members refuse the call. A call with an idempotency key fails with `UnknownToLeader`, and the key stays unused |
 /// | The leader cannot decode the arguments | The call fails before it reaches the log |
 /// | Another member lacks the function, or cannot decode the arguments | That member still votes, but applies nothing until it runs the right build |
-/// | The function panics in a command of a supervised program | All members roll back, and log the panic. The call fails with `Panicked`, and its idempotency key stays unused. Correcting the panic changes a rule |
-/// | It panics in a command of a program that is not supervised | The member stops, and has committed nothing of the call. Start a corrected build and [accept the replay](raft_actor::manual::operate::deploying#a-bad-build-in-charge), or [drop the entry](raft_actor::manual::operate::recovery) |
+/// | The function panics in a command | All members roll back, and log the panic. The call fails with `Panicked`, and its idempotency key stays unused. Correcting the panic changes a rule |
+/// | It panics in a command of an [unsupervised](crate::Sqlite::unsupervised) database | The member stops, and has committed nothing of the call. Start a corrected build and [accept the replay](raft_actor::manual::operate::deploying#a-bad-build-in-charge), or [drop the entry](raft_actor::manual::operate::recovery) |
 /// | It panics in a query | Only the query fails |
 /// | The arguments contain a `HashMap` or a `HashSet` | The node warns at its start. If the function's writes depend on the order of the entries, the members diverge, and only a state check finds that. Sorting the entries changes a rule |
 /// | Another state machine contains `Sqlite`, and has its own type of commands | The leader cannot check the arguments, so build the call in `apply`, from typed values |

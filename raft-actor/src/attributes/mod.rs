@@ -105,7 +105,7 @@ pub(crate) use type_search::hash_table_within;
 /// | `schema = 1`, `migrate(0 = to_cents)` | the number of the stored shape, and the [migrations](crate::migrations) from earlier ones |
 /// | `date_and_random` | the handlers use [the date or random numbers](crate::date_and_random) |
 /// | `date_timers` | the same, and a field has [timers at dates](crate::date_and_random::DateTimers) |
-/// | `supervised = false` | the program is [supervised](crate::HostBuilder::supervised) or strict only if its builder says so |
+/// | `supervised = false` | the program is [supervised](crate::HostBuilder::supervised) only if its builder says so |
 /// | `module = messages` | another name for the module of messages |
 /// | `handwritten(Clone)` | the traits of those three that you implement yourself |
 ///

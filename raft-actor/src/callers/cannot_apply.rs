@@ -34,7 +34,7 @@ pub enum FaultCause {
     Undecodable,
     /// It has replayed its log to another state than it had before.
     ReplayDiffers,
-    /// It is [strict](crate::HostBuilder::strict), and its state differs from that of most voters.
+    /// Its state differs from that of most voters.
     Diverged,
     /// It waits for the state of another member, during a [repair](crate::RaftAdmin::repair).
     AwaitsRepair,

@@ -13,9 +13,13 @@ use serde::de::value::Error;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::field_hashes::{FieldHashes, SizeInBuild, Spot, StateHash};
+use super::field_hashes::{SizeInBuild, Spot};
 use super::fingerprint::mix_hash;
 use super::{DEPTH_MAX, on_large_stack};
+
+mod value_to_hash;
+
+pub(crate) use value_to_hash::ValueToHash;
 
 /// Number of items of a list or a map after which the hasher asks whether its result is still needed.
 const ASK_EVERY: u64 = 256;
@@ -34,25 +38,6 @@ pub(crate) fn hash_value(value: impl Serialize + Send) -> io::Result<u64> {
 
 fn exact(hashes: Result<Hashes, Error>) -> io::Result<u64> {
     hashes.map(|hashes| hashes.exact).map_err(io::Error::other)
-}
-
-/// Like [`hash_value`], with the hashes of the fields. Fails early once `is_needed` returns false.
-pub(crate) fn hash_state(value: impl Serialize + Send, is_needed: &(dyn Fn() -> bool + Sync)) -> io::Result<StateHash> {
-    let hash = move || {
-        let fields = FieldHashes::default();
-        let types = Cell::new(0);
-        let root = type_name_of_val(&value);
-        let hasher =
-            ValueHasher { types: Some(&types), ..ValueHasher::new(Purpose::State, is_needed).at(fields.root()) };
-        // The fields of a struct say more than its name.
-        hasher.note_name(if root.starts_with("core::") || root.starts_with("alloc::") || !root.contains("::") {
-            root
-        } else {
-            ""
-        });
-        value.serialize(hasher).map(|whole| fields.finish(whole.exact, whole.any_order, types.get()))
-    };
-    on_large_stack(hash)?.map_err(io::Error::other)
 }
 
 /// Returns the hash by which commands with the same idempotency key are compared. It is stored, so it must never change.
@@ -144,7 +129,7 @@ struct ValueHasher<'a> {
     presumes_order: bool,
     is_needed: &'a dyn Fn() -> bool,
     spot: Spot<'a>,
-    /// See [`StateHash`].
+    /// See [`StateHash`](super::StateHash).
     types: Option<&'a Cell<u64>>,
     /// Whether the value is an `Option` of a number, a `bool` or a `String`.
     is_plain_option: bool,
@@ -377,8 +362,8 @@ impl<'a> Serializer for ValueHasher<'a> {
         Ok(Hashes::ZERO)
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Result<Hashes, Error> {
-        Ok(Hashes::ZERO)
+    fn serialize_unit_struct(self, name: &'static str) -> Result<Hashes, Error> {
+        if name == ValueToHash::NAME { ValueToHash::hash_inner(self) } else { Ok(Hashes::ZERO) }
     }
 
     fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<Hashes, Error> {
@@ -518,7 +503,7 @@ mod tests {
     use super::*;
 
     fn hash(value: impl Serialize + Send) -> u64 {
-        hash_state(value, &|| true).expect("it is needed").whole
+        ValueToHash::new(value).hash(&|| true).expect("it is needed").whole
     }
 
     #[test]
@@ -564,6 +549,6 @@ mod tests {
 
     #[test]
     fn hash_that_is_not_needed_ends_early() {
-        assert!(hash_state(vec![0; 5000], &|| false).is_err());
+        assert!(ValueToHash::new(vec![0; 5000]).hash(&|| false).is_err());
     }
 }

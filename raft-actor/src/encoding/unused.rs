@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
     use crate::encoding::skipped::Unread;
-    use crate::encoding::{decode, encode_to_vec, hash_state};
+    use crate::encoding::{decode, encode_to_vec, hash_value};
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     struct Limiter {
@@ -90,8 +90,8 @@ mod tests {
         let stored = b"\x81\xa7limiter\xdf\0\0\0\x01\xa5order\x91\x07";
         assert_eq!(encode_to_vec(&Root { limiter: Marked(&limiter) }).unwrap(), stored);
         assert_eq!(decode::<Root<Limiter>>(stored).unwrap().limiter, limiter);
-        let marked = hash_state(Root { limiter: Marked(&limiter) }, &|| true).unwrap();
-        assert_eq!(marked.whole, hash_state(Root { limiter: &limiter }, &|| true).unwrap().whole);
+        let marked = hash_value(Root { limiter: Marked(&limiter) }).unwrap();
+        assert_eq!(marked, hash_value(Root { limiter: &limiter }).unwrap());
     }
 
     #[test]

@@ -79,8 +79,6 @@ pub(crate) enum Carried {
     ClientReply(#[serde(with = "ReplyHead")] ForwardReply),
     /// A step of a purge, or the reply.
     Purge(Box<super::purge::PurgeMessage>),
-    /// The sender's digests after single commands before the check at this index. They precede its answer for that check.
-    CommandDigests(LogIndex, Vec<CommandDigest>),
     Repair(Box<super::repair::RepairMessage>),
     /// The sender shuts down when its workers have finished. This also replaces its answer to [`PeerQuestion::CanApply`].
     Stopping,
@@ -237,14 +235,6 @@ impl MemberDigest {
     }
 }
 
-/// The digest of a member's state after the command at `index`. No other command lies between `previous` and that one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CommandDigest {
-    pub(crate) index: LogIndex,
-    pub(crate) previous: LogIndex,
-    pub(crate) hash: u64,
-}
-
 impl Carried {
     pub(crate) fn encode(self) -> Body {
         let head = encode_to_bytes(&self).expect("a message has only what MessagePack can hold");
@@ -352,8 +342,6 @@ mod tests {
                 groups: [(1.into(), (term, index))].into(), proposed: [].into(), progress: PurgeProgress::Done(4) } })),
                 b"\x81\xa5Purge\x81\xa5Reply\x82\xa2id\x07\xa6report\
                   \x84\xa5peers\x90\xa6groups\x81\x01\x92\x03\x09\xa8proposed\x80\xa8progress\x81\xa4Done\x04"),
-            (Carried::CommandDigests(index, vec![CommandDigest { index, previous: LogIndex::ZERO, hash: 2 }]),
-                b"\x81\xaeCommandDigests\x92\x09\x91\x83\xa5index\x09\xa8previous\x00\xa4hash\x02"),
             (Carried::Repair(Box::new(RepairMessage::Request { id: 7, step: RepairStep::Await { index } })),
                 b"\x81\xa6Repair\x81\xa7Request\x82\xa2id\x07\xa4step\x81\xa5Await\x81\xa5index\x09"),
             (Carried::Repair(Box::new(RepairMessage::WantsState { from: index, through: index, source: None, is_unverified: false })),

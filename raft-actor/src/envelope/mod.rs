@@ -20,9 +20,7 @@ mod snapshot;
 mod standing;
 
 pub use body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
-pub(crate) use carrier::{
-    AnyOrderDigest, Carried, CommandDigest, ListOrder, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport,
-};
+pub(crate) use carrier::{AnyOrderDigest, Carried, ListOrder, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub use pulse::Pulse;
 pub(crate) use released_forms::ID_COUNTER_BITS;

@@ -562,7 +562,6 @@ fn may_be_forwarded(framed: &[u8], is_valid_command: &dyn Fn(&[u8]) -> bool) -> 
         | DecodedEntry::Tick(_)
         | DecodedEntry::InitialState { .. }
         | DecodedEntry::FirstState { .. }
-        | DecodedEntry::OwnFirstState(_)
         | DecodedEntry::Check(_) => true,
         DecodedEntry::Version { .. }
         | DecodedEntry::Preamble(_)

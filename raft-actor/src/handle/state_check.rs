@@ -56,7 +56,7 @@ pub struct FirstDifference {
     pub after: LogIndex,
     /// The first entry after which they are known to differ.
     pub index: LogIndex,
-    /// The command at `index`, if it is [known to be the cause](crate::HostBuilder::compare_each_command).
+    /// The command at `index`, if it is known to be the cause. Only a [`LocalCluster`](crate::LocalCluster) and the command `dev` know that.
     pub command: Option<String>,
 }
 
@@ -152,11 +152,6 @@ impl StateCheck {
             check.follow_acknowledged(right, members);
         }
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
-    }
-
-    /// Returns whether this member has diverged. `None`: no state has a majority, so the check cannot say who is right.
-    pub(crate) fn has_lost(&self, member: NodeId) -> Option<bool> {
-        (!self.majority.is_empty()).then(|| self.diverged.contains(&member))
     }
 
     /// Judges the members by this state, and not by that of the majority.

@@ -130,8 +130,8 @@ pub struct Status {
     #[serde(skip)]
     pub has_unchecked_replay: bool,
     /// If another build may have applied the log before this run: the last entry whose results the member had stored, in a snapshot, in
-    /// the state of a clean stop or on disk. It applies the later ones by the rules of this build. Zero if its state had diverged. `None`
-    /// also if the members may differ, because the program is not strict and they have agreed on no state. The JSON leaves it out.
+    /// the state of a clean stop or on disk. It applies the later ones by the rules of this build. Zero if its state had diverged. The
+    /// JSON leaves it out.
     #[serde(skip)]
     pub results_kept_through: Option<LogIndex>,
     /// The members, possibly including this one, whose present process counts towards no majority although the configuration

@@ -79,7 +79,6 @@ pub(super) struct MachineTraits {
     pub(super) version: u32,
     pub(super) schema: u32,
     pub(super) has_digest: bool,
-    pub(super) is_strict: bool,
     pub(super) is_in_memory: bool,
     pub(super) can_fork: bool,
     pub(super) needs_dates: bool,
@@ -95,18 +94,12 @@ pub(super) struct MachineTraits {
 
 impl MachineTraits {
     /// Returns the rules for stored values that this build would lose.
-    pub(super) fn loss_rules(
-        &self,
-        executable: Option<u64>,
-        is_strict: bool,
-        accepts_replay_of: Option<Arc<str>>,
-    ) -> LossRules {
+    pub(super) fn loss_rules(&self, executable: Option<u64>, accepts_replay_of: Option<Arc<str>>) -> LossRules {
         let build = match executable {
             Some(executable) => Build::new(executable, self.type_name, self.version),
             None => Build::default(),
         };
-        let is_binding = (is_strict || self.is_strict) && self.is_in_memory;
-        LossRules { is_binding, build, accepts_replay_of, is_for_development: false }
+        LossRules { is_in_memory: self.is_in_memory, build, accepts_replay_of, is_for_development: false }
     }
 }
 
@@ -188,6 +181,7 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
         let is_in_memory = self.0.on_disk().is_none() && self.0.durable_through().is_none();
         let has_digest = own.is_some() || (is_in_memory && S::loader_of_new_state().is_some());
         let mut declaration = (const { S::HOOKS.declaration })();
+        declaration.is_supervised |= self.0.on_disk().is_some_and(|disk| disk.asks_for_supervision());
         if !has_digest && S::is_comparable() {
             declaration.mistake.get_or_insert(describe_missing_digest(std::any::type_name::<S>()));
         }
@@ -196,7 +190,6 @@ impl<S: StateMachine> UnstartedMachine for Typed<S> {
             version: self.0.version(),
             schema: self.0.schema().number,
             has_digest,
-            is_strict: matches!(own, Some(digest) if digest.makes_strict()),
             is_in_memory,
             declaration,
             actors: (const { S::HOOKS.nested_actors }).map(|outline| OwnActors {

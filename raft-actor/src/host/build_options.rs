@@ -49,8 +49,8 @@ pub(crate) struct BuildOptions {
 
 impl HostBuilder {
     /// Lets only one build run the commands, so that you can change any rule without a [version](crate::StateMachine::version).
-    /// **That is the default for every group that runs your code.** This call also asks for it for SQLite without functions, and
-    /// makes the program [strict](Self::strict). See [DEPLOYING](crate::manual::operate::deploying).
+    /// **That is the default for every group that runs your code.** This call also asks for it for SQLite without functions.
+    /// See [DEPLOYING](crate::manual::operate::deploying).
     ///
     /// A node with another executable passes its requests on to the leader. When most voters have it, writes pause while the state
     /// moves to it as a snapshot. A new cluster takes no command while its founders run different builds.
@@ -74,7 +74,7 @@ impl HostBuilder {
     ///   for example with a handwritten `load`.
     pub fn one_build_at_a_time(mut self) -> Self {
         self.member.builds.is_asked_for = true;
-        self.strict()
+        self
     }
 
     /// Lets members with different builds run commands, so that a release moves no state. **You must then give each changed rule a
@@ -221,7 +221,7 @@ impl MemberConfig {
             return Ok(());
         } else if traits.forgets_records {
             ("has durable_through without on_disk, so it cannot store which build is in charge", "Implement OnDisk")
-        } else if traits.is_in_memory && !traits.is_saved_by_serde && !self.asks_for_snapshots(traits) {
+        } else if !self.relies_on_snapshots(traits) {
             (
                 "has a handwritten Snapshot, and the program never asks for a snapshot",
                 "If save and load keep the whole state, call one_build_at_a_time()",
@@ -238,8 +238,11 @@ impl MemberConfig {
     }
 
     /// Returns whether the program relies on snapshots even with mixed builds. Otherwise its `save` may be a stub.
-    pub(super) fn asks_for_snapshots(&self, traits: &MachineTraits) -> bool {
-        self.is_strict || traits.is_strict || self.settings.snapshot_entries > 0 || self.settings.snapshot_bytes > 0
+    pub(super) fn relies_on_snapshots(&self, traits: &MachineTraits) -> bool {
+        let has_interval = self.settings.snapshot_entries > 0 || self.settings.snapshot_bytes > 0;
+        let is_saved_by_library = traits.is_saved_by_serde || self.version_holders.is_some();
+        let saves_whole_state = if traits.is_in_memory { is_saved_by_library } else { !traits.forgets_records };
+        saves_whole_state || self.is_supervised || self.builds.is_asked_for || has_interval
     }
 }
 
@@ -256,8 +259,7 @@ pub(super) struct FoundBuild {
 
 /// Returns whether the user has said after how many entries to take a snapshot, by the option or in the settings.
 fn has_chosen_snapshot_interval(config: &MemberConfig) -> bool {
-    let has_default_of_strict = config.expansion_if_strict.is_some();
-    let is_in_settings = config.settings.snapshot_entries > 0 && !has_default_of_strict;
+    let is_in_settings = config.settings.snapshot_entries > 0 && config.default_expansion.is_none();
     config.builds.is_snapshot_interval_chosen.unwrap_or(is_in_settings)
 }
 

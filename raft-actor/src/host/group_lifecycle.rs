@@ -231,7 +231,7 @@ impl HostActor {
         let node = place.address.clone();
         warn_of_unsupervised_handlers(resources.node, group, decision.gaps);
         let StartedGuard { guard, digests, own_version_holders } =
-            self.start_guard(&decision, &config, &node, past.record, past.losses);
+            self.start_guard(group, &decision, &config, &node, past.record, past.losses);
         warn_of_unsupervised_functions(resources.node, group, decision.gaps);
         if config.passes_panics_to_hook {
             crate::contained_panics::pass_all_to_hook();
@@ -355,6 +355,7 @@ impl HostActor {
 
     fn start_guard(
         &self,
+        group: GroupId,
         decision: &StartDecision,
         config: &MemberConfig,
         node: &MemberAddress,
@@ -368,8 +369,8 @@ impl HostActor {
             VersionHold::OfDirectory => (config.version_holders.clone(), None),
             VersionHold::Own { is_held: false } | VersionHold::ByShards => (None, None),
         };
-        let trace_time_max = config.command_comparison_time;
-        let digests = if decision.rules.has_digest { Some(Arc::new(RecentDigests::new(trace_time_max))) } else { None };
+        let compared = config.command_comparison.as_ref().map(|comparison| comparison.of_group(group));
+        let digests = if decision.rules.has_digest { Some(Arc::new(RecentDigests::new(compared))) } else { None };
         let setup = GuardSetup {
             node: Some(self.resources.node),
             rules: decision.rules.clone(),

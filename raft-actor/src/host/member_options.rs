@@ -10,11 +10,12 @@ use std::time::Duration;
 use raft_actor_core::{AutopilotRules, Configuration, LeaseReadSettings, Settings};
 
 use super::StartError;
+use super::any_machine::MachineTraits;
 use crate::client::engine::DEFAULT_LIFETIME;
 use crate::handle::QueueLimits;
 use crate::revision;
 use crate::state_machine::KeyLimits;
-use crate::state_machine::guard::is_for_development;
+use crate::state_machine::guard::{CommandComparison, is_for_development};
 use crate::state_machine::supervision::PanicOutput;
 use crate::state_machine::waiters::DEFAULT_WAITERS_MAX;
 
@@ -30,9 +31,9 @@ const MESSAGE_OVERHEAD_BYTES: u64 = 1 << 20;
 /// Default size from which members take turns with their snapshots. A smaller one takes less time than a heartbeat.
 const STAGGERED_BYTES_MIN: u64 = 4 << 20;
 
-/// When a strict member takes snapshots by default: after this many entries if they are this many times as large as the last
+/// When a member takes snapshots by default: after this many entries if they are this many times as large as the last
 /// snapshot (dissertation 5.1.3), and after this many bytes at the latest.
-const STRICT_SNAPSHOTS: (u64, u32, u64) = (100_000, 4, 1 << 30);
+const DEFAULT_SNAPSHOTS: (u64, u32, u64) = (100_000, 4, 1 << 30);
 
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
@@ -48,14 +49,13 @@ pub(crate) struct MemberOptions {
     pub(crate) spreads_leaders: Option<bool>,
     pub(crate) check_state_every: Option<Duration>,
     pub(crate) builds: super::build_options::BuildOptions,
-    pub(crate) is_strict: bool,
     pub(crate) is_supervised: bool,
     pub(crate) passes_panics_to_hook: bool,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     pub(crate) accepts_any_replay: bool,
     pub(crate) failing_handlers: Option<Arc<str>>,
     pub(crate) dates: crate::node::DateSetup,
-    pub(crate) command_comparison_time: Option<Duration>,
+    pub(crate) command_comparison: Option<Arc<CommandComparison>>,
     pub(crate) log_tail_entries: Option<u64>,
     pub(crate) quiesce_after: Option<Duration>,
     /// Maximum drift of clocks for lease reads, in percent. `Some(None)`: the group has no lease reads.
@@ -92,20 +92,19 @@ pub(super) struct MemberConfig {
     /// Before the number of new entries triggers a snapshot, they must be this many times as large as the last
     /// snapshot.
     pub(super) snapshot_expansion: u32,
-    /// The expansion of a strict program, if no option says when to take snapshots.
-    pub(super) expansion_if_strict: Option<u32>,
+    /// The expansion of the default snapshots. `None` if an option says when to take snapshots.
+    pub(super) default_expansion: Option<u32>,
     pub(super) staggers_snapshots_from_bytes: u64,
     pub(super) spreads_leaders: bool,
     pub(super) check_state_every: Option<Duration>,
     pub(super) builds: super::build_options::BuildOptions,
-    pub(super) is_strict: bool,
     pub(super) is_supervised: bool,
     pub(super) passes_panics_to_hook: bool,
     pub(super) accepts_replay_of: Option<Arc<str>>,
     pub(super) accepts_any_replay: bool,
     pub(super) failing_handlers: Option<Arc<str>>,
     pub(super) dates: crate::node::DateSetup,
-    pub(super) command_comparison_time: Duration,
+    pub(super) command_comparison: Option<Arc<CommandComparison>>,
     pub(super) queue_limits: QueueLimits,
     pub(super) commands_version_max: u32,
     pub(super) follows_versions: bool,
@@ -142,14 +141,13 @@ impl MemberOptions {
             spreads_leaders: self.spreads_leaders.or(host.spreads_leaders),
             check_state_every: self.check_state_every.or(host.check_state_every),
             builds: self.builds.on_host(&host.builds),
-            is_strict: self.is_strict || host.is_strict,
             is_supervised: self.is_supervised || host.is_supervised,
             passes_panics_to_hook: self.passes_panics_to_hook || host.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone().or_else(|| host.accepts_replay_of.clone()),
             accepts_any_replay: host.accepts_any_replay,
             dates: host.dates,
             failing_handlers: self.failing_handlers.clone().or_else(|| host.failing_handlers.clone()),
-            command_comparison_time: self.command_comparison_time.or(host.command_comparison_time),
+            command_comparison: host.command_comparison.clone(),
             snapshot_entries: self.snapshot_entries.or(host.snapshot_entries),
             commands_version_max: self.commands_version_max.or(host.commands_version_max),
             version_holders: if self.follows_versions { host.version_holders.clone() } else { None },
@@ -194,19 +192,18 @@ impl MemberOptions {
             lease_reads: self.lease_drift_percent_max.flatten().map(lease_reads),
             log_cache_bytes: self.log_cache_bytes.unwrap_or(log_cache_bytes),
             snapshot_expansion: self.snapshot_expansion.unwrap_or(0),
-            expansion_if_strict: lacks_snapshots.then_some(self.snapshot_expansion.unwrap_or(STRICT_SNAPSHOTS.1)),
+            default_expansion: lacks_snapshots.then_some(self.snapshot_expansion.unwrap_or(DEFAULT_SNAPSHOTS.1)),
             staggers_snapshots_from_bytes: self.staggers_snapshots_from_bytes.unwrap_or(STAGGERED_BYTES_MIN),
             spreads_leaders: self.spreads_leaders.unwrap_or(false),
             check_state_every: self.check_state_every,
             builds: self.builds.clone(),
-            is_strict: self.is_strict,
             is_supervised: self.is_supervised,
             passes_panics_to_hook: self.passes_panics_to_hook,
             accepts_replay_of: self.accepts_replay_of.clone(),
             accepts_any_replay: self.accepts_any_replay || is_for_development(self.accepts_replay_of.as_deref()),
             dates: self.dates,
             failing_handlers: self.failing_handlers.clone(),
-            command_comparison_time: self.command_comparison_time.unwrap_or_default(),
+            command_comparison: self.command_comparison.clone(),
             queue_limits: self.queue_limits,
             commands_version_max: self.commands_version_max.unwrap_or(u32::MAX),
             follows_versions: self.follows_versions,
@@ -228,14 +225,14 @@ impl MemberOptions {
 }
 
 impl MemberConfig {
-    /// Adds what the type of the state machine asks for, and the snapshots of a strict program.
-    pub(super) fn adapt_to(&mut self, declared: &crate::state_machine::Declaration) -> Result<(), StartError> {
+    /// Adds what the type of the state machine asks for, and the default snapshots.
+    pub(super) fn adapt_to(&mut self, traits: &MachineTraits) -> Result<(), StartError> {
+        let declared = &traits.declaration;
         self.is_supervised |= declared.is_supervised;
-        self.is_strict |= declared.is_supervised;
-        if self.is_strict
-            && let Some(expansion) = self.expansion_if_strict
+        if self.relies_on_snapshots(traits)
+            && let Some(expansion) = self.default_expansion
         {
-            (self.settings.snapshot_entries, _, self.settings.snapshot_bytes) = STRICT_SNAPSHOTS;
+            (self.settings.snapshot_entries, _, self.settings.snapshot_bytes) = DEFAULT_SNAPSHOTS;
             self.snapshot_expansion = expansion;
         }
         let Some(what) = declared.mistake.clone() else { return Ok(()) };
@@ -333,8 +330,8 @@ macro_rules! member_option_setters {
         }
 
         /// Takes a snapshot whenever this many entries were applied since the last one, and then compacts the log before it. With
-        /// 0, the default unless the program is [strict](Self::strict), their number does not matter. Takes precedence over the
-        /// [`settings`](Self::settings). If both this and `snapshot_every_bytes` are 0, the log grows until the disk is short of
+        /// 0, their number does not matter. Takes precedence over the [`settings`](Self::settings), and replaces the
+        /// [default](crate::Snapshot#when-a-member-takes-a-snapshot). If both this and `snapshot_every_bytes` are 0, the log grows until the disk is short of
         /// space. Any value turns off the snapshots of a quiet node with [one build at a time](crate::HostBuilder::one_build_at_a_time).
         pub fn snapshot_every(mut self, entries: u64) -> Self {
             self.member.builds.is_snapshot_interval_chosen = Some(true);
@@ -343,8 +340,8 @@ macro_rules! member_option_setters {
         }
 
         /// Takes a snapshot whenever entries with a total size of this many bytes were applied since the last one. With
-        /// 0, the default unless the program is [strict](Self::strict), their size does not matter. Takes precedence over the
-        /// [`settings`](Self::settings).
+        /// 0, their size does not matter. Takes precedence over the [`settings`](Self::settings). Any other value replaces the
+        /// [default](crate::Snapshot#when-a-member-takes-a-snapshot).
         ///
         /// A good value is a few times the size of the state. Writing a snapshot then costs little compared with the
         /// entries that were written since the last one.
@@ -355,7 +352,7 @@ macro_rules! member_option_setters {
 
         /// Makes snapshots rarer as the state grows: [`snapshot_every`](Self::snapshot_every) also waits until the entries
         /// since the last snapshot are `factor` times as large as that snapshot. With 0, it does not wait. That is the
-        /// default, unless the program is [strict](Self::strict) and sets neither of the other two options.
+        /// default if you set one of the other two options, and otherwise the default is 4.
         /// [`snapshot_every_bytes`](Self::snapshot_every_bytes) never waits, so it limits the size of the log.
         ///
         /// With a `factor` of 4, snapshots are a fifth of what the node writes, and the disk needs six times the size
@@ -383,25 +380,13 @@ macro_rules! member_option_setters {
             self
         }
 
-        /// Makes the program *strict*: a member whose state is proven wrong serves nothing, and not only reports it. So `apply` must
-        /// be deterministic in everything that serde saves. A state machine with its own [digest](crate::StateMachine::digest) is strict
-        /// anyway, and so is a `#[replicated]` one. See
-        /// [STATE_MACHINES](crate::manual::guide::state_machines#what-the-library-catches).
-        ///
-        /// Unless you say when to take snapshots, the member also takes them as a `Server` does. Loading one resets the fields that
-        /// serde skips.
-        pub fn strict(mut self) -> Self {
-            self.member.is_strict = true;
-            self
-        }
-
-        /// Makes the program [strict](Self::strict) and *supervised*: a handler that panics fails its own call, and changes nothing.
+        /// Makes the program *supervised*: a handler that panics fails its own call, and changes nothing.
         ///
         /// The leader first runs each command on a clone of the state. So a handler must change nothing outside the state, and clones
         /// must share no mutable data. SQLite rolls back instead. See [STATE_MACHINES](crate::manual::guide::state_machines#supervision).
         pub fn supervised(mut self) -> Self {
             self.member.is_supervised = true;
-            self.strict()
+            self
         }
 
         /// Passes the first panic of a [supervised](Self::supervised) handler at each place to the program's panic hook, for example to
@@ -429,15 +414,6 @@ macro_rules! member_option_setters {
         /// aborts or hangs. The next start of such a leader logs the id. Separate several ids by commas.
         pub fn fail_handler(mut self, ids: &str) -> Self {
             self.member.failing_handlers = Some(ids.into());
-            self
-        }
-
-        /// Takes a digest after each command, so that a [state check](crate::handle::StateCheck::first_difference) can name the
-        /// first command that members apply differently. That is slow, so the member spends at most this time on it between two
-        /// checks. It is meant for development and tests, and its messages contain the command. The command `dev` of a service
-        /// sets 100 ms.
-        pub fn compare_each_command(mut self, time_max: std::time::Duration) -> Self {
-            self.member.command_comparison_time = Some(time_max);
             self
         }
 

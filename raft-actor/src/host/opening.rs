@@ -59,7 +59,7 @@ impl<'a> Opening<'a> {
         let executable = host.shared.executable;
         let may_block = !home.is_memory() || machine.on_disk().is_some();
         let traits = machine.describe();
-        config.adapt_to(&traits.declaration)?;
+        config.adapt_to(&traits)?;
         config.dates.are_written = traits.needs_dates;
         config.dates.are_needed |= traits.needs_dates;
         config.settle_builds(&traits, lifetime, executable)?;
@@ -71,7 +71,7 @@ impl<'a> Opening<'a> {
         };
         let recovered = read_log(host, group, &snapshots).await?;
         let opened = OpenedGroup { machine, owner: home.owner(group), recovered, snapshots, is_emptied: false };
-        let mut loss_rules = traits.loss_rules(executable, config.is_strict, config.accepts_replay_of.clone());
+        let mut loss_rules = traits.loss_rules(executable, config.accepts_replay_of.clone());
         loss_rules.is_for_development = config.accepts_any_replay;
         Ok(Self { host, group, config, traits, loss_rules, may_block, opened, claim })
     }

@@ -97,7 +97,7 @@ fn salvage<'a>(
             recorded = None;
         }
         if charge.excludes(executable) {
-            let rules = machine.describe().loss_rules(Some(executable), true, options.accepts_replay_of.clone());
+            let rules = machine.describe().loss_rules(Some(executable), options.accepts_replay_of.clone());
             stored.loss_rules = Some(rules);
         }
         if let Some((snapshot, rules)) = stored.snapshot.clone().zip(stored.loss_rules.take()) {
@@ -232,7 +232,7 @@ impl StoredMember {
             |position: LogPosition| is_changed && !is_accepted && position.index > after && log.contains(position);
         let at_stop = earlier.at_stop.filter(|file| counts(file.meta().position));
         let recorded = earlier.last.filter(|(position, _)| at_stop.is_none() && counts(*position));
-        let loss_rules = traits.loss_rules(executable, options.is_strict, options.accepts_replay_of.clone());
+        let loss_rules = traits.loss_rules(executable, options.accepts_replay_of.clone());
         let loss_rules = is_changed.then_some(loss_rules);
         Ok((Self { owner, snapshot: at_stop.or(snapshot), log, reader, clock, finish: None, loss_rules }, recorded))
     }

@@ -161,7 +161,7 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
     };
     let guard = GuardStart::judge(&rules, &found);
 
-    let losses = traits.loss_rules(executable, rules.is_strict, config.accepts_replay_of.clone());
+    let losses = traits.loss_rules(executable, config.accepts_replay_of.clone());
     let executable = executable.unwrap_or_default();
     let duty = OwnDuty {
         executable: Some(executable),
@@ -219,16 +219,15 @@ fn guard_rules(
     machine: &MachineFacts,
     log: &LogFacts,
 ) -> GuardRules {
-    let is_strict = config.is_strict || traits.is_strict;
     GuardRules {
         build: executable.map(|executable| Build::new(executable, traits.type_name, machine.version)),
-        is_strict,
+        was_always_strict: config.is_supervised || config.builds.is_asked_for || traits.runs_only_library,
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,
         replays_through: log.last,
         has_digest: traits.has_digest,
         is_in_memory: traits.is_in_memory,
-        may_take_snapshots: config.asks_for_snapshots(traits) || config.builds.is_wanted(),
+        may_take_snapshots: config.relies_on_snapshots(traits) || traits.has_digest || config.builds.is_wanted(),
     }
 }
 

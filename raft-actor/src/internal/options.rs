@@ -1,13 +1,22 @@
 //! Options of a host that only our own packages set.
 
+use std::sync::Arc;
+
 use crate::host::HostBuilder;
 use crate::host::bootstrap::Bootstrap;
+use crate::state_machine::guard::CommandComparison;
 
 /// Lets a host for development go on after any edit of the rules, as the command `dev` of a service does. Where a member would refuse
 /// its replay of the log, it warns instead. **The results of past commands then change, and the members may differ.** A member that can
 /// keep its results by the state of a clean stop still does so.
 pub fn accept_any_replay(mut host: HostBuilder) -> HostBuilder {
     host.member.accepts_any_replay = true;
+    host
+}
+
+/// Lets the members of this host compare their states after each command with those of the other hosts that have this `comparison`.
+pub fn compare_each_command(mut host: HostBuilder, comparison: &Arc<CommandComparison>) -> HostBuilder {
+    host.member.command_comparison = Some(Arc::clone(comparison));
     host
 }
 

@@ -17,7 +17,7 @@ use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::envelope::{Carried, CommandDigest, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
+use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
 use crate::executable::PeerExecutables;
 use crate::handle::{ClientQueue, NotCompared, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
@@ -92,7 +92,6 @@ struct RunningCheck {
     /// The count of commits, if no entry has followed the check's own.
     commits: Option<u64>,
     digests: BTreeMap<NodeId, MemberDigest>,
-    command_digests: BTreeMap<NodeId, Vec<CommandDigest>>,
     /// Whether the state machine has got its verdict.
     is_judged: bool,
 }
@@ -156,7 +155,6 @@ impl StateChecks {
             heard_at: cx.now,
             commits,
             digests,
-            command_digests: BTreeMap::new(),
             is_judged: false,
         });
         self.last_begun = index;
@@ -170,30 +168,10 @@ impl StateChecks {
     /// This member has loaded a snapshot, so the checks before its end are about another state.
     pub(in crate::node) fn on_state_replaced(&mut self, index: LogIndex) {
         self.last_index = self.last_index.max(index);
-        self.own.iter().for_each(|own| own.set_outvoted(false));
     }
 
-    /// Returns this member's answer to the question with this id. The digests of single commands go ahead of it.
-    pub(in crate::node) fn answer(&self, cx: &PartContext<'_>, asker: NodeId, id: u64) -> MemberDigest {
-        let digest = self.own_digest(cx, id);
-        if digest.ready().is_some()
-            && let Some(own) = &self.own
-        {
-            let traced = own.traced_before(index_in(id));
-            if !traced.is_empty() {
-                let digests = traced.iter().map(|command| command.digest).collect();
-                cx.send(asker, Carried::CommandDigests(index_in(id), digests));
-            }
-        }
-        digest
-    }
-
-    pub(in crate::node) fn on_command_digests(&mut self, member: NodeId, index: LogIndex, digests: Vec<CommandDigest>) {
-        let check = self.running.iter_mut().find(|check| check.index == index && check.digests.contains_key(&member));
-        check.into_iter().for_each(|check| drop(check.command_digests.insert(member, digests.clone())));
-    }
-
-    fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
+    /// Returns this member's answer to the question with this id.
+    pub(in crate::node) fn own_digest(&self, cx: &PartContext<'_>, id: u64) -> MemberDigest {
         let Some(own) = &self.own else { return MemberDigest::Missing };
         let index = index_in(id);
         let may_come = cx.service().applies_entries() && cx.raft.applied() < index;
@@ -236,10 +214,9 @@ impl StateChecks {
     fn result(&self, cx: &PartContext<'_>, check: &RunningCheck) -> StateCheck {
         let digests = list_order::to_compare(&check.digests);
         let result = StateCheck::of(check.index, &digests, cx.raft.log().configuration());
-        // The digests of single commands depend on the order.
         let may_find_first = !result.diverged.is_empty() && check.order() == Order::Counts;
         let first = if may_find_first && let Some(own) = &self.own {
-            first_difference::find(cx.node(), check, &own.traced_before(check.index), &self.equal_at)
+            first_difference::find(cx.node(), check, own, &self.equal_at)
         } else {
             None
         };
@@ -296,18 +273,13 @@ impl StateChecks {
             let own = result.digests.get(&cx.node());
             let equal = result.digests.iter().filter(|(_, digest)| Some(*digest) == own);
             self.equal_at.extend(equal.map(|(member, _)| (*member, check.index)));
-            if result.diverged.is_empty()
+            if result.agree
                 && let Some(own) = &self.own
             {
-                own.note_agreement(check.index);
-                if result.agree {
-                    own.note_unanimous(check.index);
+                if own.last_unanimous() == LogIndex::ZERO {
+                    self.guard.do_send(GuardOrder::AllAgree);
                 }
-            }
-            if let Some(is_outvoted) = result.has_lost(cx.node())
-                && let Some(own) = &self.own
-            {
-                own.set_outvoted(is_outvoted);
+                own.note_unanimous(check.index);
             }
             self.diverged.retain(|id| result.not_compared.contains_key(id));
             self.diverged.extend(result.diverged.iter().filter(|id| cx.raft.log().configuration().is_member(**id)));

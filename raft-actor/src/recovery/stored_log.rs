@@ -95,7 +95,6 @@ impl StoredCommand {
             | DecodedEntry::Tick(_)
             | DecodedEntry::InitialState { .. }
             | DecodedEntry::FirstState { .. }
-            | DecodedEntry::OwnFirstState(_)
             | DecodedEntry::Check(_)
             | DecodedEntry::Version { .. }
             | DecodedEntry::Preamble(_)

@@ -178,7 +178,6 @@ fn can_be_dropped(unmarked: &[u8]) -> bool {
         | DecodedEntry::Tick(_)
         | DecodedEntry::InitialState { .. }
         | DecodedEntry::FirstState { .. }
-        | DecodedEntry::OwnFirstState(_)
         | DecodedEntry::Check(_)
         | DecodedEntry::Version { .. }
         | DecodedEntry::Preamble(_)

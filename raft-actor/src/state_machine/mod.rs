@@ -25,6 +25,7 @@ mod tests;
 pub use api::apply_context::ApplyContext;
 pub use api::backlog::OutboxReport;
 pub use api::blocking_runtime::BlockingRuntime;
+pub(crate) use api::digest;
 pub use api::digest::Digest;
 pub use api::initial_state::InitialState;
 pub(crate) use api::key_table::KeyLimits;

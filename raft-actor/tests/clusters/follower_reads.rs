@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use raft_actor::{ApplyContext, LocalCluster, StateMachine};
+use raft_actor::{ApplyContext, Digest, LocalCluster, StateMachine};
 use serde::{Deserialize, Serialize};
 
 /// A state machine that adds numbers, and knows which member it belongs to.
@@ -25,6 +25,10 @@ impl StateMachine for SumMachine {
 
     fn query(&self, (): ()) -> (u64, u64) {
         (self.of, self.value)
+    }
+
+    fn digest(&self) -> Option<Digest> {
+        Some(Digest::of(self.value))
     }
 }
 

@@ -84,7 +84,7 @@ enum Stored {
 fn host<P: Price>(place: &Path, stored: Stored) -> HostBuilder {
     let host = host_on_disk(&LocalNetwork::default(), place, 1).peers(local_peers([1])).found_if_empty();
     let host = host.executable(P::EXECUTABLE).switch_pause_max(LONG_TIMEOUT);
-    if stored == Stored::ByBuildInCharge { host.strict() } else { host.strict().allow_mixed_builds() }
+    if stored == Stored::ByBuildInCharge { host } else { host.allow_mixed_builds() }
 }
 
 async fn start<P: Price>(host: HostBuilder) -> RaftHandle<Shop<P>> {
@@ -133,13 +133,13 @@ async fn rounding_fails_the_trial() {
 }
 
 #[actix_rt::test]
-async fn rounding_of_a_snapshot_halts_a_strict_member() {
+async fn rounding_of_a_snapshot_halts_a_member() {
     assert_refused_until_accepted::<u32>(Stored::InSnapshot, "price").await;
     assert_refused_until_accepted::<f64>(Stored::InSnapshot, "bid").await;
 }
 
 #[actix_rt::test]
-async fn rounding_in_a_replay_halts_a_strict_member() {
+async fn rounding_in_a_replay_halts_a_member() {
     assert_refused_until_accepted::<f64>(Stored::InLog, "price").await;
     assert_refused_until_accepted::<u32>(Stored::InLog, "bid").await;
 }

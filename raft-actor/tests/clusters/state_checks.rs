@@ -63,8 +63,13 @@ async fn start(interval: Duration, version_of_3: u32, gate: &Arc<RwLock<()>>) ->
         let node = starts.fetch_add(1, Ordering::Relaxed);
         Sum { value: 0, node, version: if node == 3 { version_of_3 } else { 0 }, gate: Arc::clone(&gate) }
     };
-    let cluster =
-        LocalCluster::<Sum>::builder(3).durable().check_state_every(interval).start(machine).await.expect("starts");
+    let cluster = LocalCluster::<Sum>::builder(3)
+        .durable()
+        .check_state_every(interval)
+        .compare_each_command(Duration::ZERO)
+        .start(machine)
+        .await
+        .expect("starts");
     cluster.leader().await;
     cluster
 }

@@ -141,11 +141,11 @@ async fn member_that_was_down_learns_from_the_others_that_its_build_changes_resu
     old.stop(3).await;
     assert_eq!(pay_ten(&old).await, 990);
     let data = data.crash_after_check(old).await;
-    let new = data.builder().strict().start(Till::<5>::default).await.expect("starts");
+    let new = data.builder().start(Till::<5>::default).await.expect("starts");
     refusal(new.node(3), FaultCause::Diverged).await;
     new.shutdown().await;
 
-    let old = data.builder().strict().start(Till::<1>::default).await.expect("starts");
+    let old = data.builder().start(Till::<1>::default).await.expect("starts");
     wait_until(|| old.node(3).status().cannot_apply.is_none()).await;
     assert_eq!(sums(&old).await, [(990, true); 3]);
 }
@@ -192,6 +192,6 @@ async fn member_that_catches_up_past_old_checks_is_checked() {
     let started = AtomicU64::new(0);
     // Only the third member has a flaw.
     let till = move || Till::with_flaw(Arc::new(AtomicU64::new(started.fetch_add(1, Ordering::Relaxed) / 2)));
-    let new = data.builder().strict().start(till).await.expect("starts");
+    let new = data.builder().start(till).await.expect("starts");
     refusal(new.node(3), FaultCause::Diverged).await;
 }

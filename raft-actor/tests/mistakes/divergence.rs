@@ -15,7 +15,10 @@ use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
 type Cluster = LocalCluster<Till<0>>;
 
 /// Returns what each node adds to a payment by mistake, until it restarts.
-async fn start_with_flaws(builder: LocalClusterBuilder, amounts: [u64; 3]) -> (Cluster, [Arc<AtomicU64>; 3]) {
+pub(crate) async fn start_with_flaws(
+    builder: LocalClusterBuilder,
+    amounts: [u64; 3],
+) -> (Cluster, [Arc<AtomicU64>; 3]) {
     let flaws = amounts.map(|amount| Arc::new(AtomicU64::new(amount)));
     let unused = Mutex::new(flaws.clone().into_iter());
     let machine = move || Till::with_flaw(unused.lock().unwrap().next().unwrap_or_default());
@@ -47,9 +50,9 @@ async fn only_sums(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[actix_rt::test]
-async fn strict_member_in_the_minority_serves_nothing_but_votes_and_stores() {
+async fn member_in_the_minority_serves_nothing_but_votes_and_stores() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     let reason = refusal(cluster.node(1), FaultCause::Diverged).await.reason;
     assert!(reason.contains("raftctl repair --from 2"), "{reason}");
     // With a snapshot, the wrong state survives the restart.
@@ -71,28 +74,26 @@ async fn strict_member_in_the_minority_serves_nothing_but_votes_and_stores() {
 #[actix_rt::test]
 async fn member_serves_again_when_a_check_agrees() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.restart(1).await.expect("starts");
     assert_eq!(only_sums(&cluster).await, [1_000; 3], "the replay makes no mistake");
 }
 
 #[actix_rt::test]
-async fn all_serve_without_a_majority_and_in_a_program_that_is_not_strict() {
-    for (is_strict, amounts, named) in [(true, [1, 2, 3], 3), (false, [1, 0, 0], 1)] {
-        let data = Data::new();
-        let cluster = diverged(if is_strict { data.builder().strict() } else { data.builder() }, amounts).await;
-        for raft in cluster.running() {
-            eventually_async("the alert fires", async || (raft.status().diverged.len() == named).then_some(())).await;
-        }
-        assert_eq!(sums(&cluster).await, amounts.map(|amount| (1_000 + 10 * amount, true)));
+async fn all_serve_without_a_majority() {
+    let data = Data::new();
+    let cluster = diverged(data.builder(), [1, 2, 3]).await;
+    for raft in cluster.running() {
+        eventually_async("the alert fires", async || (raft.status().diverged.len() == 3).then_some(())).await;
     }
+    assert_eq!(sums(&cluster).await, [(1_010, true), (1_020, true), (1_030, true)]);
 }
 
 #[actix_rt::test]
 async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     let refused = repair(&cluster, 2, 1, false).await;
     assert!(matches!(refused, Err(RepairError::NeedsForce { .. })), "{refused:?}");
@@ -118,7 +119,7 @@ async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge(
 #[actix_rt::test]
 async fn record_that_cannot_be_read_fails_the_start() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(1).await;
     let record = data.of_node(1).join("snapshots/1/written-state-record.tmp");
@@ -131,7 +132,7 @@ async fn record_that_cannot_be_read_fails_the_start() {
 #[actix_rt::test]
 async fn leader_knows_after_a_crash_that_it_has_answered_with_the_state_of_its_snapshot() {
     let data = Data::new();
-    let unchecked = |data: &Data| data.builder().strict().check_state_every(Duration::ZERO);
+    let unchecked = |data: &Data| data.builder().check_state_every(Duration::ZERO);
     let (cluster, flaws) = start_with_flaws(unchecked(&data), [0; 3]).await;
     let leader = cluster.leader().await.with_timeout(PATIENCE);
     let id = leader.status().node_id.get();
@@ -170,7 +171,7 @@ async fn unfinished_record_holds_up_no_purge() {
 #[actix_rt::test]
 async fn forced_repair_replaces_the_majority_and_its_sessions() {
     let data = Data::new();
-    let cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     let pay = async || cluster.node(2).with_timeout(PATIENCE).once(Some("bill 7")).apply_once(5).await.expect("served");
     assert_eq!(pay().await, 1_005);
@@ -196,7 +197,7 @@ async fn member_that_was_absent_gets_the_repair_when_it_returns() {
 #[actix_rt::test]
 async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_choose() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
+    let mut cluster = diverged(data.builder(), [1, 2, 3]).await;
     cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served");
     cluster.restart(2).await.expect("starts");
     assert_eq!(only_sums(&cluster).await, [1_010, 1_020, 1_030]);
@@ -205,7 +206,7 @@ async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_ch
 #[actix_rt::test]
 async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
     let data = Data::new();
-    let mut cluster = diverged(data.builder().strict(), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(3).await;
     let advice = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served").advice;
@@ -217,7 +218,7 @@ async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
 /// Node 1 has diverged, and leads. It has the last payment only in its snapshot. Node 2 lacks that payment, and node 3 is down.
 async fn with_stranded_follower(data: &Data) -> Cluster {
     let no_tail = raft_actor::Settings { log_tail_entries: 0, log_tail_bytes_max: 0, ..Default::default() };
-    let mut cluster = diverged(data.builder().strict().settings(no_tail), [1, 0, 0]).await;
+    let mut cluster = diverged(data.builder().settings(no_tail), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(2).await;
     assert_eq!(cluster.node(3).with_timeout(PATIENCE).apply_once(5).await.expect("served"), 1_005);
@@ -273,8 +274,7 @@ async fn recovery_of_a_stranded_follower_keeps_its_state() {
         .node(2)
         .cluster("local")
         .data_dir(data.of_node(2))
-        .transport(transport)
-        .strict();
+        .transport(transport);
     let raft = host.join().start(Till::<0>::default()).await.expect("starts").with_timeout(PATIENCE);
     assert_eq!(raft.apply_once(1).await.expect("served"), 1_001, "only the missing payment is lost");
 }
@@ -293,7 +293,7 @@ async fn learner_is_refused_as_the_source() {
 #[actix_rt::test]
 async fn overlapping_repairs_end_with_one_state() {
     let data = Data::new();
-    let cluster = diverged(data.builder().strict(), [1, 2, 3]).await;
+    let cluster = diverged(data.builder(), [1, 2, 3]).await;
     let (one, two) = futures_util::future::join(repair(&cluster, 1, 1, true), repair(&cluster, 2, 2, true)).await;
     assert!(one.is_ok() || two.is_ok(), "{one:?} {two:?}");
     let sums = only_sums(&cluster).await;
@@ -317,4 +317,5 @@ async fn test_fails_with_the_first_command_that_differs() {
         message.contains("on the nodes [3]") && message.contains(": 77.") && message.contains("clock"),
         "{message}"
     );
+    std::panic::AssertUnwindSafe(cluster.shutdown()).catch_unwind().await.expect_err("its end fails the test too");
 }

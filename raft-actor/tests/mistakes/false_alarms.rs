@@ -1,4 +1,4 @@
-//! Programs that are sound, or that are not strict, keep serving with the fields of their constructors.
+//! Programs that are sound keep serving with the fields of their constructors.
 
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -70,7 +70,6 @@ till!(
 till!(WithOption { limit: Option<u64> = Some(50), notes: Notes = (0..50).collect(), } |till| {});
 till!(WithNews { news: Feed<u8> = Feed::default(), } |till| {});
 till!(WithNewsAndField { news: Feed<u8> = Feed::default(), #[serde(default)] limit: u32 = 0, } |till| {});
-till!(WithTime { paid_at: u64 = 0 } | till | { till.paid_at = clock() });
 till!(
     WithSeats { paid_at: u64 = 0, seats: u64 = 0 } | till | {
         till.paid_at = clock();
@@ -84,7 +83,6 @@ till!(
     }
 );
 till!(ShowsStartTime { started_at: u64 = clock() } | till | {});
-till!(NextShowsStartTime { started_at: u64 = clock() } | till | {});
 till!(Undecided { is_open: Option<bool> = None, } |till| {});
 till!(Closed { is_open: Option<bool> = None, } |till| { till.is_open = Some(false) });
 till!(WithStartTime { started_at: u64 = clock(), } |till| {} fn digest(&self) -> Option<Digest> { Some(Digest::of(self.sum)) });
@@ -139,14 +137,14 @@ async fn assert_sound<S: AnyTill>(cluster: &LocalCluster<S>) {
     assert!(cluster.running().all(|raft| raft.status().diverged.is_empty() && raft.status().cannot_apply.is_none()));
 }
 
-/// Replaces a strict build by another one, after a crash and after a clean stop.
+/// Replaces a build by another one, after a crash and after a clean stop.
 async fn upgrade<Old: AnyTill + Default, New: AnyTill + Default>() {
     let stopped = Data::new();
-    let old = stopped.builder().strict().start(Old::default).await.expect("starts");
+    let old = stopped.builder().start(Old::default).await.expect("starts");
     assert_eq!(pay_ten(&old).await, 990);
     let crashed = stopped.crash_after_check(old).await;
     for data in [crashed, stopped] {
-        let mut new = data.builder().strict().start(New::default).await.expect("starts");
+        let mut new = data.builder().start(New::default).await.expect("starts");
         assert_sound(&new).await;
         new.restart(1).await.expect("starts");
         assert_sound(&new).await;
@@ -192,35 +190,12 @@ async fn field_that_the_digest_leaves_out_may_differ_from_the_start() {
 }
 
 #[actix_rt::test]
-async fn time_of_day_stops_no_program_that_is_not_strict() {
-    let stopped = Data::new();
-    let cluster = stopped.start::<WithTime>().await;
-    assert_eq!(pay_ten(&cluster).await, 990);
-    eventually_async("the alert fires", async || (cluster.node(1).status().diverged.len() == 3).then_some(())).await;
-    let crashed = stopped.crash(cluster).await;
-    for data in [crashed, stopped] {
-        assert_eq!(sums(&data.start::<WithTime>().await).await, [(990, true); 3]);
-    }
-}
-
-#[actix_rt::test]
-async fn time_of_the_start_loads_no_first_state_in_a_program_that_is_not_strict() {
+async fn time_of_the_start_comes_from_the_log_unless_a_digest_leaves_it_out() {
     let data = Data::new();
     let cluster = data.start::<ShowsStartTime>().await;
     assert_eq!(pay_ten(&cluster).await, 990);
-    for raft in cluster.running() {
-        eventually_async("the alert fires", async || (raft.status().diverged.len() == 3).then_some(())).await;
-    }
-    sums(&cluster).await;
-    cluster.shutdown().await;
-    assert_eq!(sums(&data.start::<NextShowsStartTime>().await).await, [(990, true); 3]);
-
-    let data = Data::new();
-    let builder = LocalCluster::<ShowsStartTime>::builder(1).data_dir(data.of_node(1)).allow_mixed_builds();
-    let mut alone = builder.start(ShowsStartTime::default).await.expect("starts");
-    assert_eq!(pay_ten(&alone).await, 990);
-    alone.restart(1).await.expect("starts");
-    assert_eq!(sums(&alone).await, [(990, true)]);
+    cluster.assert_same_state().await;
+    assert_eq!(sums(&cluster).await.iter().filter(|(_, is_constructed)| *is_constructed).count(), 1);
 }
 
 #[actix_rt::test]

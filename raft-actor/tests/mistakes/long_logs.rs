@@ -7,10 +7,10 @@ use crate::support::{PATIENCE, Till};
 use raft_test_support::warnings::Warnings;
 
 #[actix_rt::test]
-async fn strict_node_takes_snapshots_unless_it_is_told_otherwise() {
+async fn node_takes_snapshots_unless_it_is_told_otherwise() {
     let warnings = Warnings::default();
     let _collecting = tracing::subscriber::set_default(warnings.clone());
-    let builder = || LocalCluster::<Till<0>>::builder(1).strict();
+    let builder = || LocalCluster::<Till<0>>::builder(1);
     let [by_default, never] = [builder(), builder().snapshot_every(0)].map(|builder| builder.start(Till::<0>::default));
     let clusters = [never.await.expect("starts"), by_default.await.expect("starts")];
     for cluster in &clusters {

@@ -3,8 +3,10 @@
 mod changed_builds;
 mod divergence;
 mod false_alarms;
+mod first_test;
 mod halted_members;
 mod large_states;
+mod lenient_groups;
 mod long_logs;
 mod mixed_builds;
 mod moved_fields;

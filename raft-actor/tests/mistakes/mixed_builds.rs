@@ -40,8 +40,7 @@ struct Site {
 fn host(data: &Data, network: &LocalNetwork, id: u64, executable: u64) -> HostBuilder {
     let host =
         RaftHost::builder().allow_mixed_builds().node(id).data_dir(data.of_node(id)).transport(network.transport(id));
-    let host =
-        host.peers((1..=3).map(|id| (id, format!("local:{id}")))).found_if_empty().executable(executable).strict();
+    let host = host.peers((1..=3).map(|id| (id, format!("local:{id}")))).found_if_empty().executable(executable);
     if id > 3 { host.join() } else { host }
 }
 
@@ -505,12 +504,7 @@ async fn leader_warns_while_a_new_member_waits_for_a_snapshot_that_fails() {
     let data = Data::new();
     let network = LocalNetwork::default();
     let host = |id| {
-        RaftHost::builder()
-            .allow_mixed_builds()
-            .node(id)
-            .data_dir(data.of_node(id))
-            .transport(network.transport(id))
-            .strict()
+        RaftHost::builder().allow_mixed_builds().node(id).data_dir(data.of_node(id)).transport(network.transport(id))
     };
     let leader =
         host(1).executable(1).peers([(1, "local:1")]).found_if_empty().start(Fragile::default()).await.expect("starts");

@@ -1,4 +1,4 @@
-//! A strict build does not serve after it has lost stored values, and other changes of fields halt nothing.
+//! A build does not serve after it has lost stored values, and other changes of fields halt nothing.
 
 use std::time::Duration;
 
@@ -195,8 +195,7 @@ async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
             .node(id)
             .data_dir(data.of_node(id))
             .transport(network.transport(id));
-        let host =
-            host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}")))).found_if_empty().strict().executable(7);
+        let host = host.peers((1..=3_u64).map(|peer| (peer, format!("local:{peer}")))).found_if_empty().executable(7);
         host.cluster("local").accept_replay(accepted).start(Room::new(MovedWithFee::default())).await.expect("starts")
     };
     let record = || data.state_files(1).into_iter().find(|(name, _)| name.contains("state-record"));
@@ -264,13 +263,6 @@ async fn build_without_the_alias_halts_while_the_snapshot_has_the_old_name() {
 }
 
 #[actix_rt::test]
-async fn program_that_is_not_strict_only_warns() {
-    let data = with_snapshots(None).await;
-    let cluster = data.builder().start(|| Room::new(Moved::default())).await.expect("starts");
-    assert_eq!(sums(&cluster).await, [(0, false); 3]);
-}
-
-#[actix_rt::test]
 async fn loss_in_a_received_snapshot_outlives_a_restart() {
     let data = Data::new();
     let network = LocalNetwork::default();
@@ -283,7 +275,6 @@ async fn loss_in_a_received_snapshot_outlives_a_restart() {
             .transport(network.transport(id))
             .peers(peers)
             .found_if_empty()
-            .strict()
             .log_tail(0)
     };
     let founders = (1..=3).map(|id| host(id).start(Room::new(Old::default())));
@@ -342,14 +333,14 @@ async fn new_skip_serializing_if_halts_nothing_after_a_crash_or_in_a_rollback() 
 async fn moved_field_with_a_value_of_the_constructor_halts_without_a_snapshot() {
     let data = Data::new();
     let with_chips = || Room::new(Old { chips: 100, last: 0 });
-    let old = data.builder().strict().start(with_chips).await.expect("starts");
+    let old = data.builder().start(with_chips).await.expect("starts");
     pay_ten(&old).await;
     sums(&old).await;
     old.shutdown().await;
     let moved = start::<Moved>(data.builder()).await;
     assert_halts(moved.node(1)).await;
     moved.shutdown().await;
-    let earlier = data.builder().strict().start(with_chips).await.expect("starts");
+    let earlier = data.builder().start(with_chips).await.expect("starts");
     assert_eq!(sums(&earlier).await[0].0, 1_100);
 }
 
@@ -393,7 +384,7 @@ impl raft_actor::StateMachine for Counting {
 async fn write_only_fields_halt_no_member() {
     let data = Data::new();
     for starts in 0..3 {
-        let cluster = data.builder().strict().start(Counting::default).await.expect("starts");
+        let cluster = data.builder().start(Counting::default).await.expect("starts");
         assert_eq!(Vec::from_iter(sums(&cluster).await.into_iter().map(|(shown, _)| shown)), [1_000 * starts; 3]);
         pay_ten(&cluster).await;
         take_snapshots(&cluster).await;

@@ -213,8 +213,8 @@ async fn panic_in_the_arguments_of_a_log_line_fails_its_call() {
 }
 
 #[actix_rt::test]
-async fn program_that_is_only_strict_stops() {
-    let raft = alone().strict().start(Purse::default()).await.expect("starts");
+async fn program_that_is_not_supervised_stops() {
+    let raft = alone().start(Purse::default()).await.expect("starts");
     assert!(raft.with_timeout(PATIENCE).call(Add(UNLUCKY)).await.is_err());
     assert!(matches!(raft.stopped().await, StopReason::ApplyPanicked { .. }));
 }

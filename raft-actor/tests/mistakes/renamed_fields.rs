@@ -55,6 +55,10 @@ fn collect(warnings: &Warnings) -> (tracing::Dispatch, tracing::subscriber::Defa
     (tracing::Dispatch::new(Warnings::default()), tracing::subscriber::set_default(warnings.clone()))
 }
 
+fn name_to_accept(reason: &str) -> &str {
+    &reason.split_once("accept_replay to ").expect("it names a value").1[..8]
+}
+
 async fn stopped_with_milk() -> Data {
     let data = Data::new();
     let cluster = data.start::<old::Notes>().await;
@@ -94,15 +98,18 @@ async fn build_that_reads_a_skipped_field_again_gets_its_values_back() {
     let data = stopped_with_milk().await;
     let warnings = Warnings::default();
     let _collecting = collect(&warnings);
-    assert_note_and_stop(data.start::<both_renamed::Notes>().await, None).await;
+    let renamed = data.start::<both_renamed::Notes>().await;
+    let reason = refusal(renamed.node(1), FaultCause::ReplayDiffers).await.reason;
+    renamed.shutdown().await;
+    let giving_up = data.builder().accept_replay(name_to_accept(&reason));
+    assert_note_and_stop(giving_up.start(both_renamed::Notes::default).await.expect("starts"), None).await;
     assert!(warnings.0.lock().unwrap().iter().any(|line| line.contains("had values in a field that this build lacks")));
 
     let corrected = data.start::<state_renamed::Notes>().await;
     let reason = refusal(corrected.node(1), FaultCause::ReplayDiffers).await.reason;
     assert!(reason.contains("reads the stored field `text`"), "{reason}");
     corrected.shutdown().await;
-    let accepting =
-        data.builder().accept_replay(&reason.split_once("accept_replay to ").expect("it names the build").1[..8]);
+    let accepting = data.builder().accept_replay(name_to_accept(&reason));
     assert_note_and_stop(accepting.start(state_renamed::Notes::default).await.expect("starts"), Some("milk")).await;
 }
 

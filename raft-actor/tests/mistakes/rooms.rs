@@ -66,7 +66,7 @@ macro_rules! fields {
 pub(crate) use fields;
 
 pub(crate) async fn start<F: Fields>(builder: LocalClusterBuilder) -> LocalCluster<Room<F>> {
-    builder.strict().start(|| Room::new(F::default())).await.expect("starts")
+    builder.start(|| Room::new(F::default())).await.expect("starts")
 }
 
 /// Leaves stopped nodes with the hashes that they have recorded, like a crash after a check.

@@ -66,9 +66,12 @@ impl Data {
         Self(TempDir::new().expect("a directory"))
     }
 
-    /// The guards are about builds that mix, so the cluster allows that.
+    /// The guards are about builds that mix, so the cluster allows that. Its members may be meant to diverge.
     pub(crate) fn builder(&self) -> LocalClusterBuilder {
-        LocalCluster::<Till<0>>::builder(3).data_dir(self.0.path()).allow_mixed_builds()
+        LocalCluster::<Till<0>>::builder(3)
+            .data_dir(self.0.path())
+            .allow_mixed_builds()
+            .compare_each_command(Duration::ZERO)
     }
 
     pub(crate) async fn start<S: StateMachine + Default>(&self) -> LocalCluster<S> {

@@ -35,7 +35,7 @@ impl StateMachine for Faulty {
     fn query(&self, (): ()) {}
 
     fn digest(&self) -> Option<Digest> {
-        Some(Digest::of(self.1).lenient())
+        Some(Digest::of(self.1))
     }
 }
 

@@ -81,7 +81,7 @@ fn serve(has_entities: bool) -> bool {
         };
         let sum =
             async |tills: Entities<Tills>| -> Result<_> { Ok(web::Json(tills.entity::<Till>("a").ask(Sum).await?)) };
-        let server = Server::entities::<Tills>("till", EntityOptions::new(1)).strict();
+        let server = Server::entities::<Tills>("till", EntityOptions::new(1));
         let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
         let (config, options) = server.read_config(args, Vec::new()).expect("valid");
         runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is stopped");
@@ -90,7 +90,7 @@ fn serve(has_entities: bool) -> bool {
             Ok(web::Json(raft.with_timeout(PATIENCE).call(Pay { cents: *cents }).await?))
         };
         let sum = async |raft: RaftHandle<Till>| -> Result<_> { Ok(web::Json(raft.ask(Sum).await?)) };
-        let server = Server::new("till", |_| Ok(Till::default())).strict();
+        let server = Server::new("till", |_| Ok(Till::default()));
         let server = server.routes(move |app| app.service(web::resource("/till").post(pay).get(sum)));
         let (config, options) = server.read_config(args, Vec::new()).expect("valid");
         runtime.block_on(server.run_config(config, options, None)).expect("it runs until it is stopped");

@@ -46,7 +46,6 @@ enum Mistake {
 #[derive(Debug, Clone, Copy)]
 struct Plan {
     mistake: Mistake,
-    is_strict: bool,
     has_entities: bool,
     /// Each till is a group of its own, or the only entity of a shard.
     tills: u64,
@@ -79,7 +78,6 @@ impl Plan {
         }
         Self {
             mistake: Mistake::Move,
-            is_strict: true,
             keeps_log: false,
             follows_advice: true,
             snapshot_entries: *chance.pick(&[0, 40, 15, 15]),
@@ -98,9 +96,10 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mistake =
         *chance.pick(&[Mistake::None, Mistake::Default, Mistake::Rule, Mistake::Rule, Mistake::Flaw, Mistake::Flaw]);
     let keeps_log = mistake == Mistake::None && chance.happens(500_000);
+    // The pinned seeds need this number to be drawn.
+    chance.happens(650_000);
     let plan = Plan {
         mistake,
-        is_strict: chance.happens(650_000),
         has_entities: run.entities,
         tills: if run.entities { chance.between(1..=2) } else { 1 },
         keeps_log,

@@ -106,12 +106,6 @@ fn two_disputed_members_confirm_each_other() {
     report(9_820_617, false);
 }
 
-/// In this run, a crash and a rollback lose results on all members. A new member with the other build then computes them again.
-#[test]
-fn replay_of_an_unguarded_new_member_makes_no_keeper() {
-    report(110_000_224, false);
-}
-
 /// In this run, a member that has missed a dispute takes a snapshot from one side.
 #[test]
 fn copy_leaves_a_dispute_to_the_operator() {
@@ -209,7 +203,7 @@ fn advice_leads_out_if_only_a_diverged_snapshot_has_committed_entries() {
     report(93_618_396_720_779, false);
 }
 
-/// In this run, a shard leaves a host and returns, in a program that is not strict and takes no snapshots.
+/// In this run, a shard leaves a host and returns.
 #[test]
 fn shard_that_returns_to_a_host_has_a_new_member() {
     report(4_116_821_892_390, true);

@@ -26,7 +26,7 @@ impl<T: EntityTypes> EntityHost<T> {
     /// Starts a host. It founds or joins its cluster as the builder says, and takes its zone from the label `zone`. Returns when the
     /// shards on its disk run. Create no groups of your own on it.
     ///
-    /// Each shard takes snapshots as the builder says. Without [`snapshot_every`](HostBuilder::snapshot_every), the logs fill the disk.
+    /// Each shard takes snapshots as the builder says, by default [after 100 000 entries](raft_actor::Snapshot#when-a-member-takes-a-snapshot).
     /// An entry holds up to 255 calls, so `.snapshot_every(10_000).snapshot_expansion(4)` suits most applications.
     ///
     /// # Errors

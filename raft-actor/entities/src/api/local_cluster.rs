@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::{join_all, try_join_all};
+use raft_actor::internal::{CommandComparison, TestComparison, compare_each_command};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{NodeId, RaftHost, Settings};
 use tempfile::TempDir;
@@ -15,6 +16,9 @@ use crate::shard::types::EntityTypes;
 
 /// Hosts of entities in one process, for tests, as [`LocalCluster`](raft_actor::LocalCluster) is for one state machine. They have the ids
 /// 1, 2, 3 and so on, short election timeouts, and their data in a temporary directory. The [crate's page](crate) has an example.
+///
+/// The hosts [compare their states after each command](raft_actor::LocalClusterBuilder::compare_each_command). **If a handler is not
+/// deterministic, the cluster panics when it is dropped or shut down**, and names that command.
 #[derive(Debug)]
 pub struct LocalEntityCluster<T: EntityTypes> {
     hosts: BTreeMap<NodeId, EntityHost<T>>,
@@ -22,6 +26,7 @@ pub struct LocalEntityCluster<T: EntityTypes> {
     options: EntityOptions,
     network: LocalNetwork,
     data: TempDir,
+    comparison: Option<TestComparison>,
 }
 
 impl<T: EntityTypes> LocalEntityCluster<T> {
@@ -30,9 +35,27 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
     /// # Errors
     /// If the options are invalid, or a host cannot start.
     pub async fn start(hosts: u64, options: EntityOptions) -> Result<Self, AdminError> {
+        let comparison = TestComparison(CommandComparison::new(TestComparison::TIME_MAX));
+        Self::start_with(hosts, options, Some(comparison)).await
+    }
+
+    /// Like [`start`](Self::start), but the hosts do not compare their states after each command. That is for a benchmark, or for a test
+    /// whose members are meant to diverge.
+    ///
+    /// # Errors
+    /// If the options are invalid, or a host cannot start.
+    pub async fn start_without_comparison(hosts: u64, options: EntityOptions) -> Result<Self, AdminError> {
+        Self::start_with(hosts, options, None).await
+    }
+
+    async fn start_with(
+        hosts: u64,
+        options: EntityOptions,
+        comparison: Option<TestComparison>,
+    ) -> Result<Self, AdminError> {
         let data = tempfile::tempdir()?;
-        let mut cluster =
-            Self { hosts: BTreeMap::new(), founders: hosts, options, network: LocalNetwork::default(), data };
+        let network = LocalNetwork::default();
+        let mut cluster = Self { hosts: BTreeMap::new(), founders: hosts, options, network, data, comparison };
         for id in 1..=hosts {
             cluster.restart(id).await?;
         }
@@ -107,6 +130,10 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
             .peers((1..=self.founders).map(|peer| (peer, format!("local:{peer}"))))
             .found_if_empty();
         let builder = if id.get() > self.founders { builder.join() } else { builder };
+        let builder = match &self.comparison {
+            Some(TestComparison(comparison)) => compare_each_command(builder, comparison),
+            None => builder,
+        };
         self.hosts.insert(id, EntityHost::start(builder, self.options.clone()).await?);
         Ok(())
     }
@@ -119,8 +146,24 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
         self.any_member().wait_until_delivered().await
     }
 
+    fn finish_comparison(&self) {
+        if let Some(comparison) = &self.comparison {
+            comparison.wait_for(&Vec::from_iter(self.hosts.values().flat_map(|host| host.admin().host().admins())));
+        }
+    }
+
     /// Stops all hosts, and deletes their data.
-    pub async fn shutdown(self) {
-        join_all(self.hosts.values().map(EntityHost::shutdown)).await;
+    ///
+    /// # Panics
+    /// If the hosts have applied a command differently.
+    pub async fn shutdown(mut self) {
+        self.finish_comparison();
+        join_all(std::mem::take(&mut self.hosts).values().map(EntityHost::shutdown)).await;
+    }
+}
+
+impl<T: EntityTypes> Drop for LocalEntityCluster<T> {
+    fn drop(&mut self) {
+        self.finish_comparison();
     }
 }

@@ -274,6 +274,6 @@ impl StateMachine for DirectoryMachine {
     }
 
     fn digest(&self) -> Option<Digest> {
-        Some(Digest::of(self.directory.clone()).lenient())
+        Some(Digest::of(self.directory.clone()))
     }
 }

@@ -93,7 +93,7 @@ impl EntityOptions {
         self
     }
 
-    /// Makes the hosts strict and [supervised](raft_actor::HostBuilder::supervised), as their builders or their `Server` can.
+    /// Makes the hosts [supervised](raft_actor::HostBuilder::supervised), as their builders or their `Server` can.
     /// That is the default if an entity is `#[replicated]`.
     pub fn supervised(mut self) -> Self {
         self.is_supervised = true;

@@ -73,8 +73,8 @@ pub trait AnyTable: Any + Send + Sync {
     fn version(&self) -> u32;
     /// Returns what the attributes of the type say.
     fn declaration(&self) -> Declaration;
-    /// Returns whether the type has a digest of all its fields, which makes the program strict. A shard always compares all fields.
-    fn has_digest(&self) -> bool;
+    /// Lets serde write the digest of each entity that has one, in place of the entity. That is for a clone which is only hashed.
+    fn use_digests(&mut self);
     /// Returns the keys with their positions.
     fn keys(&self) -> &Keys;
     /// Returns a clone.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_actor::extension::{Backlog, Declaration};
-use raft_actor::internal::{CollectionsWithin, check_written, is_encoded_size_at_most, remote};
+use raft_actor::internal::{CollectionsWithin, InnerDigest, check_written, is_encoded_size_at_most, remote};
 use raft_actor::state_machine::decode_command;
 use raft_actor::{LogIndex, QueryContext, Snapshot};
 use serde::ser::SerializeSeq;
@@ -93,6 +93,8 @@ pub struct Table<E> {
     boxed: Chunks<Arc<E>>,
     /// The state of a new entity, if that is not this build's default.
     initial: Option<Arc<E>>,
+    /// See [`AnyTable::use_digests`].
+    uses_digests: bool,
 }
 
 impl<E: Entity> Table<E> {
@@ -141,8 +143,8 @@ impl<E: Entity> AnyTable for Table<E> {
         declared
     }
 
-    fn has_digest(&self) -> bool {
-        E::default().digest().is_some_and(|own| own.equals(raft_actor::Digest::of(E::default())))
+    fn use_digests(&mut self) {
+        self.uses_digests = true;
     }
 
     fn keys(&self) -> &Keys {
@@ -219,7 +221,13 @@ impl<E: Entity> Serialize for Table<E> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut list = serializer.serialize_seq(Some(self.keys.count() as usize))?;
         for position in 0..self.keys.count() {
-            list.serialize_element(&(self.keys.at(position), self.at(position)))?;
+            let key = self.keys.at(position);
+            let entity = self.at(position);
+            let digest = if self.uses_digests { entity.digest() } else { None };
+            match digest {
+                Some(digest) => list.serialize_element(&(key, InnerDigest::from(digest)))?,
+                None => list.serialize_element(&(key, entity))?,
+            }
         }
         list.end()
     }

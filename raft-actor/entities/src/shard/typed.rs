@@ -264,10 +264,16 @@ impl<T: EntityTypes> StateMachine for Shard<T> {
     }
 
     fn digest(&self) -> Option<Digest> {
-        let tables = &self.0.state.contents.tables;
-        let digest = Digest::of((Self::typed(tables.clone()), self.0.state.numbers_to_compare()));
-        let digest = digest.showing_commands(crate::protocol::json::shard_command);
-        Some(if tables.iter().any(|table| table.has_digest()) { digest } else { digest.lenient() })
+        let mut tables = self.0.state.contents.tables.clone();
+        tables.iter_mut().for_each(|table| table.use_digests());
+        Some(self.digest_with(tables))
+    }
+}
+
+impl<T: EntityTypes> Shard<T> {
+    fn digest_with(&self, tables: Tables) -> Digest {
+        let digest = Digest::of((Self::typed(tables), self.0.state.numbers_to_compare()));
+        digest.showing_commands(crate::protocol::json::shard_command)
     }
 }
 
@@ -302,6 +308,11 @@ impl<T: EntityTypes> Snapshot for Shard<T> {
 
     fn fork(&self) -> Option<Self> {
         Some(Self(self.0.fork(), PhantomData))
+    }
+
+    /// The search for a lost field needs all fields, also those that the digest of an entity leaves out.
+    fn digest_by_serde(&self) -> Option<Digest> {
+        Some(self.digest_with(self.0.state.contents.tables.clone()))
     }
 
     fn check_saved(saved: &mut dyn Read) -> io::Result<()> {

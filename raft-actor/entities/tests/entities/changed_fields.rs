@@ -84,7 +84,7 @@ build_with_outbox!(Club, Member {});
 build_with_outbox!(LaterClub, LaterMember { budget });
 
 async fn start<T: EntityTypes>(site: &Site) -> Outcome<(EntityHost<T>, RaftAdmin)> {
-    let host = EntityHost::start(site.host(1).strict().allow_mixed_builds(), EntityOptions::new(1)).await?;
+    let host = EntityHost::start(site.host(1).allow_mixed_builds(), EntityOptions::new(1)).await?;
     let shard = eventually_async("the shard runs", async || host.admin().host().admins().get(1).cloned()).await;
     Ok((host, shard))
 }

@@ -21,6 +21,7 @@ mod mistakes;
 mod moves;
 mod office;
 mod outside;
+mod own_digests;
 mod panic_costs;
 mod panics;
 mod query_time;

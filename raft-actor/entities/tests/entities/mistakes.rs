@@ -71,7 +71,7 @@ build!(NextFrozenBank, NextFrozenAccount, |_| false, version 1);
 build!(LuckyBank, LuckyAccount, |to| to != "lucky" || IS_LUCKY.swap(false, Ordering::Relaxed));
 
 async fn start<T: EntityTypes>(site: &Site, hosts: u64) -> Outcome<Vec<EntityHost<T>>> {
-    let builders = (1..=hosts).map(|id| site.host(id).strict().allow_mixed_builds());
+    let builders = (1..=hosts).map(|id| site.host(id).allow_mixed_builds());
     Ok(try_join_all(builders.map(|host| EntityHost::start(host, EntityOptions::new(1)))).await?)
 }
 

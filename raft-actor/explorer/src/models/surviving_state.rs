@@ -1,6 +1,6 @@
 //! The rule that picks the surviving state, under upgrades, rollbacks, crashes, missed terms, snapshots and repairs.
 //!
-//! Three members of a strict program run the production `Origin`, and the production check judges their digests. Two builds give
+//! Three members run the production `Origin`, and the production check judges their digests. Two builds give
 //! different results for each command. Cores and clocks are left out: a connected member applies each entry at once.
 //!
 //! | file | has |

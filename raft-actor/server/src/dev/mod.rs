@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use raft_actor::internal::accept_any_replay;
+use raft_actor::internal::{CommandComparison, accept_any_replay, compare_each_command};
 use raft_actor::{HostBuilder, RaftHost};
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -90,6 +90,7 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
         members.iter().fold(page, |page, (_, _, http)| page.allow_origin(format!("http://localhost:{}", http.port())));
 
     let advice = Arc::<str>::from(fresh_start::advice(&application, &options.data_dir));
+    let comparison = CommandComparison::new(COMPARISON_TIME_MAX);
     let has_front_ends = !options.readers.allowed_origins.is_empty();
 
     // Open all ports before starting the first node, so that a failed start leaves nothing behind.
@@ -111,7 +112,8 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
         let certificates = Certificates::default();
         let of_host = Arc::clone(&application);
         let options = options.clone();
-        let build = move || host_builder(&of_host, id, &options);
+        let comparison = Arc::clone(&comparison);
+        let build = move || compare_each_command(host_builder(&of_host, id, &options), &comparison);
         let mut slot = NodeSlot::new(Arc::clone(&application), place, true, move || bind(raft, "--raft-base"), build);
         slot.fresh_start_advice = Some(Arc::clone(&advice));
         let transport = slot.bind()?;
@@ -150,7 +152,8 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
     let (compared, is_compared) = oneshot::channel();
     // The task ends when this set is dropped.
     let mut background = JoinSet::new();
-    background.spawn(watch_states(slots.clone(), report.clone(), advice, compared));
+    let problems = ProblemPrinter::new(report.clone(), advice, comparison);
+    background.spawn(watch_states(slots.clone(), report.clone(), problems, compared));
     if let Some(serving) = serving.wait_for(hold_requests(&slots, is_compared)).await {
         serving.run().await?;
     }
@@ -162,12 +165,11 @@ pub(super) async fn run(application: Arc<Application>, options: Dev, log: Option
 async fn watch_states(
     slots: Vec<Arc<NodeSlot>>,
     report: StatusPrinter,
-    advice: Arc<str>,
+    mut problems: ProblemPrinter,
     compared: oneshot::Sender<()>,
 ) {
     switch::wait(&slots).await;
     one_state::restore(&slots, &report).await;
-    let mut problems = ProblemPrinter::new(report, advice);
     problems.look_at(&slots);
     // The requests may have stopped waiting.
     let _ = compared.send(());
@@ -209,8 +211,7 @@ fn host_builder(application: &Application, id: u64, options: &Dev) -> HostBuilde
         .data_dir(options.data_dir.join(id.to_string()))
         .peers(options.members().into_iter().map(|(id, raft, _)| (id, raft.to_string())))
         .found_if_empty()
-        .snapshot_every(options.snapshot_every)
-        .compare_each_command(COMPARISON_TIME_MAX);
+        .snapshot_every(options.snapshot_every);
     application.configure(options.host.apply_to(host, application.host_context(options.nodes)))
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_actor::Status;
 use raft_actor::handle::{Fault, FaultCause};
-use raft_actor::internal::Remedy;
+use raft_actor::internal::{CommandComparison, Remedy};
 use serde_json::json;
 
 use super::one_state::{is_halted, members_of};
@@ -22,6 +22,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Problem {
     Halted,
+    NotDeterministic,
     Diverged,
     StalledSwitch,
     RefusedMigration,
@@ -30,24 +31,30 @@ enum Problem {
 pub(super) struct ProblemPrinter {
     report: StatusPrinter,
     fresh_start: Arc<str>,
+    comparison: Arc<CommandComparison>,
     /// The problems of the last look. The nodes learn of a repair one after another, so a single look could show a difference that has ended.
     suspected: BTreeSet<Problem>,
     printed: BTreeSet<Problem>,
 }
 
 impl ProblemPrinter {
-    /// A halt and a stalled switch are printed at the first look, so that they come before the first request.
-    pub(super) fn new(report: StatusPrinter, fresh_start: Arc<str>) -> Self {
+    /// A halt and a stalled switch are printed at the first look, so that they come before the first request. So is a command that the
+    /// nodes have applied differently.
+    pub(super) fn new(report: StatusPrinter, fresh_start: Arc<str>, comparison: Arc<CommandComparison>) -> Self {
         Self {
             report,
             fresh_start,
-            suspected: BTreeSet::from([Problem::Halted, Problem::StalledSwitch]),
+            comparison,
+            suspected: BTreeSet::from([Problem::Halted, Problem::NotDeterministic, Problem::StalledSwitch]),
             printed: BTreeSet::new(),
         }
     }
 
     pub(super) fn look_at(&mut self, slots: &[Arc<NodeSlot>]) {
-        let found = BTreeMap::from_iter(members_of(slots).iter().filter_map(|member| describe(&member.status())));
+        let mut found = BTreeMap::from_iter(members_of(slots).iter().filter_map(|member| describe(&member.status())));
+        if let Some(difference) = self.comparison.difference() {
+            found.insert(Problem::NotDeterministic, difference);
+        }
         self.printed.retain(|problem| found.contains_key(problem));
         for (problem, what) in &found {
             if self.suspected.contains(problem) && self.printed.insert(*problem) {

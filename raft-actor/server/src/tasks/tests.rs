@@ -41,7 +41,12 @@ impl StateMachine for Till {
 async fn start(data: &TempDir) -> LocalCluster<Till> {
     let flaw = AtomicU64::new(1);
     let machine = move || Till { sum: 0, flaw: flaw.swap(0, Ordering::Relaxed) };
-    LocalCluster::<Till>::builder(3).data_dir(data.path()).strict().start(machine).await.expect("starts")
+    LocalCluster::<Till>::builder(3)
+        .data_dir(data.path())
+        .compare_each_command(Duration::ZERO)
+        .start(machine)
+        .await
+        .expect("starts")
 }
 
 /// Runs a task that waits for a sum of 1 000, and passes its error through `convert`. Also returns the number of its starts.

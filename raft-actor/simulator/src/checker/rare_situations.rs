@@ -263,7 +263,7 @@ situations! {
     mistake_went_back,
     /// A member refused its replay, and the operator accepted the new results.
     mistake_replay_accepted,
-    /// A strict member differed from a majority, and was asked to serve, to lead and to give a backup.
+    /// A member differed from a majority, and was asked to serve, to lead and to give a backup.
     mistake_outvoted,
     /// The members differed, and no state had a majority.
     mistake_left_no_majority,
@@ -357,7 +357,7 @@ situations! {
     first_switch_met_difference,
     /// A member waited for the source of a repair, which was outvoted, and did not know that the repair was committed.
     repair_source_was_outvoted_and_behind,
-    /// A strict member refused a replay of its own executable, and the operator accepted the new results.
+    /// A member refused a replay of its own executable, and the operator accepted the new results.
     replay_of_same_build_accepted,
     /// A snapshot ended the replay of a changed build, and the server then started with another build.
     build_changed_back_after_snapshot,

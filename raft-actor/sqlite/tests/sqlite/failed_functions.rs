@@ -33,9 +33,8 @@ fn shop(directory: &Path) -> std::io::Result<Sqlite> {
 }
 
 #[actix_rt::test]
-async fn panic_in_a_supervised_program_fails_only_its_call() {
+async fn panic_fails_only_its_call() {
     let mut cluster = Cluster::new(3);
-    cluster.adjust = HostBuilder::supervised;
     cluster.restart_all(shop).await;
     cluster.lead_with(1).await;
     assert_eq!(cluster.any().call(REGISTER.with(7)).await.expect("served"), Ok(()));
@@ -75,7 +74,7 @@ async fn panic_on_the_thread_of_the_node_stays_away_from_the_hook() {
         eprintln!("{panic}");
     }));
     let mut cluster = Cluster::new(1);
-    cluster.adjust = |host| host.supervised().placement(Placement::current_thread().apply_inline());
+    cluster.adjust = |host| host.placement(Placement::current_thread().apply_inline());
     cluster.restart_all(shop).await;
     assert_eq!(cluster.any().call(REGISTER.with(7)).await.expect("served"), Ok(()));
     assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
@@ -86,7 +85,6 @@ async fn panic_on_the_thread_of_the_node_stays_away_from_the_hook() {
 #[actix_rt::test]
 async fn recovery_replays_a_call_that_has_panicked() {
     let mut cluster = Cluster::new(2);
-    cluster.adjust = HostBuilder::supervised;
     cluster.restart_all(shop).await;
     assert_eq!(cluster.any().call(REGISTER.with(7)).await.expect("served"), Ok(()));
     cluster.any().call(REGISTER.with(7)).await.expect_err("it panics");
@@ -101,13 +99,13 @@ async fn recovery_replays_a_call_that_has_panicked() {
 }
 
 /// Starts a node from the data of version 0.1.4, whose group uses revision 5.
-async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder) -> Cluster {
+async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder, open: fn(&Path) -> std::io::Result<Sqlite>) -> Cluster {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/functions");
     let mut cluster = Cluster::new(1);
     cluster.adjust = adjust;
     copy_directory(&stored.join("data"), &cluster.hosts.data_dir(1));
     copy_directory(&stored.join("state"), &cluster.state_dir(1));
-    cluster.restart(1, shop).await;
+    cluster.restart(1, open).await;
     cluster.must(SCHEMA).await;
     assert_eq!(cluster.any().call(REGISTER.with(7)).await.expect("served"), Ok(()));
     cluster
@@ -115,14 +113,14 @@ async fn upgraded_node(adjust: fn(HostBuilder) -> HostBuilder) -> Cluster {
 
 #[actix_rt::test]
 async fn existing_group_rises_unless_it_is_held_and_survives_a_panic_only_if_supervised() {
-    let cluster = upgraded_node(HostBuilder::supervised).await;
+    let cluster = upgraded_node(|host| host, shop).await;
     assert!(matches!(cluster.any().call(REGISTER.with(7)).await, Err(WriteError::Panicked { .. })));
     assert_eq!(cluster.any().status().revision, revision::ONE_BUILD_BY_DEFAULT);
     cluster.hosts.shut_down().await;
 
-    let held: fn(HostBuilder) -> HostBuilder = |host| host.supervised().commands_version_max(0);
-    for (adjust, expected) in [(held, revision::SQL_FUNCTIONS), (|host| host, revision::ONE_BUILD_BY_DEFAULT)] {
-        let cluster = upgraded_node(adjust).await;
+    let held = upgraded_node(|host| host.commands_version_max(0), shop).await;
+    let unsupervised = upgraded_node(|host| host, |directory| Ok(shop(directory)?.unsupervised())).await;
+    for (cluster, expected) in [(held, revision::SQL_FUNCTIONS), (unsupervised, revision::ONE_BUILD_BY_DEFAULT)] {
         assert_eq!(cluster.any().status().revision, expected);
         cluster.any().write(vec![REGISTER.with(7).into()]).await.expect_err("the node stops");
         assert!(matches!(cluster.any().stopped().await, StopReason::ApplyPanicked { .. }));

@@ -149,7 +149,7 @@ async fn member_that_lacks_a_function_or_panics_in_it_waits_for_the_right_build(
     assert_eq!(cluster.any().call(RESTOCK.with(())).await.expect("served"), Ok(15));
     wait_until(|| cluster.node(3).status().cannot_apply.is_some()).await;
     let panicking = || Function::new("restock", |db, ()| panic!("{:?}", db.run(Statement::new("DELETE FROM stock"))));
-    cluster.restart(3, shop_with(panicking, 0)).await;
+    cluster.restart(3, |directory: &Path| Ok(shop_with(panicking, 0)(directory)?.unsupervised())).await;
     assert!(matches!(cluster.node(3).stopped().await, StopReason::ApplyPanicked { .. }));
     cluster.restart(3, right).await;
     assert_eq!(cluster.select("SELECT n FROM stock").await, "15");

@@ -213,7 +213,9 @@ async fn older_build_applies_the_call_if_no_member_can_give_a_snapshot() {
     for members in [1, 3] {
         let mut cluster = open_shop(members).await;
         cluster.adjust = hold;
-        let bad = |directory: &Path| Sqlite::open(directory, SCHEMA)?.with_function(STOPS).with_migrations([ADD_NOTE]);
+        let bad = |directory: &Path| {
+            Sqlite::open(directory, SCHEMA)?.with_function(STOPS).unsupervised().with_migrations([ADD_NOTE])
+        };
         cluster.restart_all(bad).await;
         lead_with(&cluster, 1).await;
         cluster.node(1).write(vec![CHECKOUT.with(()).into()]).await.expect_err("the leader stops");
@@ -270,7 +272,6 @@ async fn function_that_hides_a_missing_column_gets_the_result_of_the_older_build
         [|db| db.with_function(IGNORES_ROWS), |db| db.with_function(IGNORES_STATEMENT), |db| db.with_function(PANICS)];
     for add_function in builds {
         let mut cluster = open_shop(3).await;
-        cluster.adjust = HostBuilder::supervised;
         let build = |directory: &Path| add_function(Sqlite::open(directory, SCHEMA)?).with_migrations([ADD_NOTE]);
         cluster.restart(3, build).await;
         lead_with(&cluster, 1).await;
@@ -288,7 +289,9 @@ async fn call_is_refused_once_all_members_have_halted_at_it() {
         for id in 2..=members {
             cluster.restart(id, new).await;
         }
-        cluster.restart(1, |directory: &Path| Ok(Sqlite::open(directory, SCHEMA)?.with_function(STOPS))).await;
+        cluster
+            .restart(1, |directory: &Path| Ok(Sqlite::open(directory, SCHEMA)?.with_function(STOPS).unsupervised()))
+            .await;
         lead_with(&cluster, 1).await;
         cluster.node(1).write(vec![CHECKOUT.with(()).into()]).await.expect_err("the leader stops");
         cluster.hosts.stop(1).await;

@@ -208,7 +208,7 @@ async fn old_build_starts_again_if_the_new_one_cannot_open_the_databases() {
 }
 
 fn bad(directory: &Path) -> std::io::Result<Sqlite> {
-    Ok(Sqlite::open(directory, SCHEMA)?.with_function(PANICS))
+    Ok(Sqlite::open(directory, SCHEMA)?.with_function(PANICS).unsupervised())
 }
 
 /// The build 3 has taken charge, and all members have stopped after its panic. Also returns the last leader.

@@ -15,7 +15,7 @@ use crate::collections::Feed;
 use crate::encoding::skipped::{Unread, while_surveying};
 use crate::encoding::survey::{Dropped, Survey};
 use crate::encoding::{
-    Comparison, check, decode, encode_to_vec, hash_command, hash_in_order, hash_state, hash_value, read_state,
+    Comparison, ValueToHash, check, decode, encode_to_vec, hash_command, hash_in_order, hash_value, read_state,
     write_state,
 };
 
@@ -202,7 +202,7 @@ fn stored_bytes_are_those_of_a_btree_map() {
 #[test]
 fn hashes_are_those_of_a_btree_map() {
     fn hashes(value: &(impl Serialize + Sync)) -> ([u64; 3], serde_json::Value) {
-        let mut of_state = serde_json::to_value(hash_state(value, &|| true).unwrap()).unwrap();
+        let mut of_state = serde_json::to_value(ValueToHash::new(value).hash(&|| true).unwrap()).unwrap();
         // This sum over the names of the types only tells two builds that they have to compare field by field.
         of_state.as_object_mut().unwrap().remove("types");
         ([hash_value(value), hash_command(value), hash_in_order(value)].map(Result::unwrap), of_state)
@@ -211,10 +211,10 @@ fn hashes_are_those_of_a_btree_map() {
         assert_eq!(hashes(&seats::<Own>(count)), hashes(&seats::<Model>(count)), "{count}");
         assert_eq!(hashes(&seats::<Own>(count).seats), hashes(&seats::<Model>(count).seats), "{count}");
     }
-    let earlier = hash_state(seats::<Model>(300), &|| true).unwrap();
+    let earlier = ValueToHash::new(seats::<Model>(300)).hash(&|| true).unwrap();
     let mut changed = seats::<Own>(300);
     changed.seats.entry(7).or_default().guest.clear();
-    assert_eq!(hash_state(changed, &|| true).unwrap().compare(&earlier, false), Comparison::Differs);
+    assert_eq!(ValueToHash::new(changed).hash(&|| true).unwrap().compare(&earlier, false), Comparison::Differs);
 }
 
 #[test]

@@ -4,10 +4,10 @@ use serde::Serialize;
 
 use super::Comparison::{self, Differs, Same, Unknown};
 use super::StateHash;
-use crate::encoding::hash_state;
+use crate::encoding::ValueToHash;
 
 fn hash(state: impl Serialize + Send) -> StateHash {
-    hash_state(state, &|| true).expect("it is needed")
+    ValueToHash::new(state).hash(&|| true).expect("it is needed")
 }
 
 fn between_builds(old: impl Serialize + Send, new: impl Serialize + Send) -> Comparison {

@@ -40,7 +40,6 @@ const BLANK: Change = |case| {
     case.state = StateFacts::default();
 };
 const FOUNDER: Change = |case| case.is_founder = true;
-const STRICT: Change = |case| case.options.is_strict = true;
 const SUPERVISED: Change = |case| case.options.is_supervised = true;
 const LIMITED: Change = |case| case.options.commands_version_max = Some(2);
 const NO_FORK: Change = |case| case.traits.can_fork = false;
@@ -71,7 +70,6 @@ fn judge(changes: &[Change]) -> StartDecision {
             version: 3,
             schema: 0,
             has_digest: true,
-            is_strict: false,
             is_in_memory: true,
             can_fork: true,
             needs_dates: false,
@@ -143,12 +141,10 @@ fn diverged_member_serves_nothing_and_diverged_standby_offers_no_state() {
     assert_rows(
         answer,
         &[
-            (&[STRICT], (None, None)),
-            (&[DIVERGED], (None, None)),
-            (&[DIVERGED, STRICT], (Some(FaultCause::Diverged), None)),
-            (&[DIVERGED, |case| case.traits.is_strict = true], (Some(FaultCause::Diverged), None)),
-            (&[STANDBY, STRICT], (None, Some(loaded))),
-            (&[STANDBY, STRICT, DIVERGED], (None, Some(LoadOutcome::Diverged))),
+            (&[], (None, None)),
+            (&[DIVERGED], (Some(FaultCause::Diverged), None)),
+            (&[STANDBY], (None, Some(loaded))),
+            (&[STANDBY, DIVERGED], (None, Some(LoadOutcome::Diverged))),
         ],
     );
 }
@@ -266,14 +262,16 @@ fn guard_takes_snapshots_only_of_a_program_that_needs_or_takes_them() {
     let never: Change = |case| {
         case.options.snapshot_entries = Some(0);
         case.options.snapshot_bytes = Some(0);
+        case.traits.has_digest = false;
+        case.traits.is_saved_by_serde = false;
         case.options.builds.allows_mixed_builds = true;
     };
     assert_rows(
         |start| start.member.may_take_snapshots,
         &[
-            (&[never, |case| case.options.builds.allows_mixed_builds = false], true),
             (&[never], false),
-            (&[never, STRICT], true),
+            (&[never, |case| case.traits.has_digest = true], true),
+            (&[never, |case| case.traits.is_saved_by_serde = true], true),
             (&[never, |case| case.options.snapshot_entries = Some(100)], true),
             (&[never, |case| case.options.snapshot_bytes = Some(100)], true),
         ],

@@ -227,7 +227,7 @@ impl Builds {
     /// Returns this member's report, without what it decides in this turn.
     fn plain_report(&self, cx: &PartContext<'_>) -> Report {
         let setup = &self.setup;
-        let may_offer_snapshot = cx.service().may_offer_snapshot() && !self.withholds_state(cx);
+        let may_offer_snapshot = cx.service().may_offer_snapshot();
         Report {
             build: setup.own.clone(),
             is_wanted: setup.is_wanted,
@@ -243,12 +243,6 @@ impl Builds {
             duty: self.duty(cx),
             leader: None,
         }
-    }
-
-    /// An outvoted member of a program that is not strict keeps serving, but a rollout must not give its state to all others.
-    fn withholds_state(&self, cx: &PartContext<'_>) -> bool {
-        let is_rolling_out = !cx.condition.builds.standbys.is_empty() && !cx.service().is_standby();
-        is_rolling_out && self.digests.as_ref().is_some_and(|digests| digests.is_outvoted())
     }
 
     fn duty(&self, cx: &PartContext<'_>) -> Duty {
@@ -269,7 +263,7 @@ impl Builds {
                 is_on_disk: setup.is_on_disk,
             });
         }
-        if !cx.service().serves() || self.withholds_state(cx) {
+        if !cx.service().serves() {
             return Duty::Unable;
         }
         if !setup.only_hands_over {

@@ -3,13 +3,11 @@
 use raft_actor_core::{Input, LogPosition, MachineInput, SnapshotInput};
 
 use super::Member;
-use crate::callers::DEFAULT_TIMEOUT;
 use crate::events::EventKind;
 use crate::handle::{Fault, FaultCause};
 use crate::node::Turn;
 use crate::node::snapshot_fetch::Fetched;
 use crate::remedy::Remedy;
-use crate::state_machine::entry;
 use crate::state_machine::guard::GuardNotice;
 
 impl Member {
@@ -28,11 +26,6 @@ impl Member {
                 self.status.mark_urgent();
             }
             GuardNotice::Agrees => {}
-            GuardNotice::KeepsFirstState => self
-                .links
-                .handles
-                .queue
-                .write_unanswered(entry::own_first_state_entry().into(), turn.now.after(DEFAULT_TIMEOUT)),
             GuardNotice::AdoptedStopState(meta) => {
                 self.parts.new_members().on_replay_ended(meta.position.index);
                 self.parts.snapshots().on_stop_state_adopted(context!(self, turn), *meta);

@@ -203,7 +203,7 @@ impl Member {
                         return;
                     }
                     PeerQuestion::CanApply => PeerAnswer::CanApply(cx.can_serve()),
-                    PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().answer(cx, from, id)),
+                    PeerQuestion::Digest => PeerAnswer::Digest(self.parts.state_checks().own_digest(cx, id)),
                 };
                 cx.send(from, Carried::Answer { id, answer });
             }
@@ -244,9 +244,6 @@ impl Member {
             Carried::NoSuchGroup => self.parts.introductions().on_host_without_group(from),
             // The host handles these itself.
             Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_) => {}
-            Carried::CommandDigests(check, digests) => {
-                self.parts.state_checks().on_command_digests(from, check, digests)
-            }
             Carried::Repair(message) => self.on_repair_message(from, *message, turn),
             Carried::Stopping => self.parts.changes().successors.on_stopping(cx, from),
             Carried::AsksStanding => {

@@ -193,7 +193,7 @@ impl Snapshots {
             self.long_log_factor *= 2;
             crate::log::warn!(node = %cx.node(), group = %cx.group(), entries, bytes,
                 "the log is long, because this node takes no snapshots by itself. It fills the disk, and each start replays it. \
-                 Make the program strict, or set snapshot_every; see docs/guide/STATE_MACHINES.md#snapshots");
+                 Set snapshot_every; see docs/guide/STATE_MACHINES.md#snapshots");
         }
         applied.plus(100)
     }

@@ -292,7 +292,6 @@ fn counts_as_command(framed: &[u8]) -> bool {
         | DecodedEntry::Tick(_)
         | DecodedEntry::InitialState { .. }
         | DecodedEntry::FirstState { .. }
-        | DecodedEntry::OwnFirstState(_)
         | DecodedEntry::Check(_)
         | DecodedEntry::Preamble(_)
         | DecodedEntry::Purge { .. }

@@ -27,6 +27,7 @@ impl Handler<GuardOrder> for StateMachineActor {
             }
             GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
             GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
+            GuardOrder::AllAgree => machine.on_all_agreed(),
             GuardOrder::MetLeader => machine.store_leaders(),
             GuardOrder::Resume(index) => machine.resume(index),
         }

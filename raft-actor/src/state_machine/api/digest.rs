@@ -1,20 +1,26 @@
 //! Digests of the state, with which the members of a group find out whether they still agree.
 
+use std::cell::Cell;
 use std::fmt;
 use std::io::{self, Write};
 
-use serde::Serialize;
+use serde::ser::{Error as _, Serialize, Serializer};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::machine::StateMachine;
 use super::panics::catch_panic;
-use crate::encoding::{StateHash, hash_state, to_json};
+use crate::encoding::{SizeInBuild, StateHash, ValueToHash, to_json};
 
 /// Returns false when the group has stopped, which must not wait for the digest of a large state.
 type IsNeeded<'a> = &'a (dyn Fn() -> bool + Sync);
 /// Turns a stored command into text.
-pub(crate) type ShowCommand = fn(&[u8]) -> String;
-type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
+type ShowCommand = fn(&[u8]) -> String;
+type HashBytes = dyn FnOnce(IsNeeded<'_>) -> io::Result<u64> + Send;
+
+enum Content {
+    Value(ValueToHash<'static>),
+    Bytes(Box<HashBytes>),
+}
 
 /// The state at one moment, which another thread hashes while later commands are applied. A state machine returns it from
 /// [`StateMachine::digest`].
@@ -34,7 +40,6 @@ type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 /// | case | what happens |
 /// |---|---|
 /// | A state has no digest, and [declares that](StateMachine::is_comparable) | Nothing is compared |
-/// | A program that is not strict reads a clock in `apply` | Members that differ have never agreed on a state, so their replays are not checked. If they do agree, for example on whole seconds, each new build counts as a changed rule. So leave the time out of a [lenient](Self::lenient) digest |
 /// | `skip_serializing_if` leaves a field out in only one of two builds | After a crash, a difference in the other values of that field proves nothing, so the member warns and continues |
 /// | The digest is [`of_bytes`](Self::of_bytes), or the state has more than 4 096 paths of fields | A different digest of another build proves nothing, so the member warns and continues. After a clean stop, a state that serde saves is still checked |
 /// | A difference is more than 8 field names deep, in an `untagged` enum, or behind a key with named fields; or zero has replaced `None` | A build that also changes the state's fields or types can miss that difference |
@@ -42,8 +47,7 @@ type Compute = dyn FnOnce(IsNeeded<'_>) -> io::Result<StateHash> + Send;
 /// | The data directory was last used by a release of this library that recorded no states | Its first replay is not checked |
 /// | A state is on disk | It has no replay to check, because the database keeps the results. The first start of another executable takes a snapshot and drops the log, so that no member applies those commands again. The members are compared as usual, and also after each start |
 pub struct Digest {
-    compute: Box<Compute>,
-    is_lenient: bool,
+    content: Content,
     pub(crate) show_command: ShowCommand,
 }
 
@@ -53,25 +57,16 @@ impl Digest {
     /// The order of items counts in tuples, arrays, slices, `Vec` and `VecDeque`. It does not count in other collections, so
     /// a `HashMap` or a `HashSet` causes no false alarm.
     pub fn of(state: impl Serialize + Send + 'static) -> Self {
-        Self::new(Box::new(|is_needed| hash_state(state, is_needed)))
+        Self::new(Content::Value(ValueToHash::new(state)))
     }
 
     /// Hashes the bytes that `write` writes, for example the rows that a read transaction sees. Equal states must give the
     /// same bytes in the same order, which the files of a database do not.
     pub fn of_bytes(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Self {
-        Self::new(Box::new(|is_needed| {
+        Self::new(Content::Bytes(Box::new(|is_needed| {
             let mut out = HashWriter(Xxh3::new(), is_needed);
-            write(&mut out).map(|()| StateHash::opaque(out.0.digest()))
-        }))
-    }
-
-    /// Returns the same digest, but one that does not make its program [strict](crate::HostBuilder::strict).
-    ///
-    /// Entities are always compared with all that serde saves, so the digest of an entity makes the program strict only if it
-    /// covers all of that.
-    #[must_use]
-    pub fn lenient(self) -> Self {
-        Self { is_lenient: true, ..self }
+            write(&mut out).map(|()| out.0.digest())
+        })))
     }
 
     /// Returns the same digest, with the function that shows a stored command in the [report](crate::handle::FirstDifference) of a
@@ -87,8 +82,8 @@ impl Digest {
         own.is_some() && own == other
     }
 
-    fn new(compute: Box<Compute>) -> Self {
-        Self { compute, is_lenient: false, show_command: |stored| to_json(stored, &|_, _| None) }
+    fn new(content: Content) -> Self {
+        Self { content, show_command: |stored| to_json(stored, &|_, _| None) }
     }
 
     /// Returns the machine's own digest, or else that of what serde saves of it. A panic in the user's code makes the digest fail.
@@ -98,15 +93,39 @@ impl Digest {
 
     fn or_failure(digest: io::Result<Option<Self>>) -> Self {
         let digest = digest.and_then(|digest| digest.ok_or_else(|| io::Error::other("the state machine gives none")));
-        digest.unwrap_or_else(|error| Self::new(Box::new(|_| Err(error))))
-    }
-
-    pub(crate) fn makes_strict(&self) -> bool {
-        !self.is_lenient
+        digest.unwrap_or_else(|error| Self::new(Content::Bytes(Box::new(|_| Err(error)))))
     }
 
     pub(crate) fn compute(self, is_needed: IsNeeded<'_>) -> io::Result<StateHash> {
-        catch_panic(|| (self.compute)(is_needed))?
+        catch_panic(|| match self.content {
+            Content::Value(value) => value.hash(is_needed),
+            Content::Bytes(hash) => hash(is_needed).map(StateHash::opaque),
+        })?
+    }
+}
+
+/// Stands for the value of a digest inside the value of another [`Digest::of`], as an entity does in its shard. It can be serialized only
+/// there, and only once.
+pub struct InnerDigest(Cell<Option<Digest>>);
+
+impl From<Digest> for InnerDigest {
+    fn from(digest: Digest) -> Self {
+        Self(Cell::new(Some(digest)))
+    }
+}
+
+impl Serialize for InnerDigest {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0.take().ok_or_else(|| S::Error::custom("a digest is serialized twice"))?.content {
+            Content::Value(value) => value.hash_within(serializer),
+            Content::Bytes(hash) => SizeInBuild(hash(&|| true).map_err(S::Error::custom)?).serialize(serializer),
+        }
+    }
+}
+
+impl fmt::Debug for InnerDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InnerDigest").finish_non_exhaustive()
     }
 }
 
@@ -126,5 +145,34 @@ impl Write for HashWriter<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::encoding::Comparison;
+
+    /// Hashes its value as an inner digest.
+    struct Inner(BTreeMap<u8, u8>);
+
+    impl Serialize for Inner {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            InnerDigest::from(Digest::of(self.0.clone())).serialize(serializer)
+        }
+    }
+
+    fn hash(value: impl Serialize + Send + 'static) -> StateHash {
+        Digest::of(value).compute(&|| true).expect("it is needed")
+    }
+
+    #[test]
+    fn inner_digest_has_the_hashes_of_its_value() {
+        let map = |value| BTreeMap::from([(1, value)]);
+        assert_eq!(hash(("key", Inner(map(2)))).whole, hash(("key", map(2))).whole);
+        assert_eq!(hash(("key", Inner(map(3)))).compare(&hash(("key", map(2))), false), Comparison::Differs);
+        assert!(crate::encoding::encode_to_vec(&Inner(map(2))).is_err(), "it is never stored");
     }
 }

@@ -121,9 +121,8 @@ use super::view::View;
 ///   by a release of this library that did not store it. The log also lacks the first value of a field that was added later. In
 ///   these cases, a changed `Default` counts as a changed rule of `apply`. The same holds for a field that your
 ///   [`digest`](Self::digest) leaves out.
-/// - One executable may give each member its own first values, such as the member's name or the time. A
-///   [strict](crate::HostBuilder::strict) program must leave these values out of its digest. In a program that is not strict, the
-///   members keep their own first values once a member has seen that they differ.
+/// - One executable may give each member its own first values, such as the member's name or the time. Leave these values out of the
+///   digest. Otherwise the members continue from the values in the log.
 /// - If the state has an outbox or a feed, and its constructor puts several entries into a `HashMap` or a `HashSet`, its bytes
 ///   differ from run to run. The member then loads the first state from the log.
 pub trait StateMachine: Snapshot + Send + 'static {
@@ -366,8 +365,7 @@ pub trait StateMachine: Snapshot + Send + 'static {
 
     /// Returns the present state for a comparison with the other members, which finds an `apply` that is not deterministic.
     /// A state that serde saves needs no code for that. Implement this to leave out parts that may differ, or for another kind of
-    /// state: a database begins a read transaction, and passes it to [`Digest::of_bytes`]. A digest of your own makes the program
-    /// [strict](crate::HostBuilder::strict).
+    /// state: a database begins a read transaction, and passes it to [`Digest::of_bytes`]. An entity can have a digest too.
     ///
     /// No command is applied during this call, as during [`freeze`](Snapshot::freeze). The hash is computed on another thread.
     /// The members compare their digests [from time to time](crate::HostBuilder::check_state_every), and

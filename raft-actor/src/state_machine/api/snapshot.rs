@@ -47,6 +47,12 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// # Ok::<(), std::io::Error>(())
 /// ```
 ///
+/// # When a member takes a snapshot
+/// By default, a member takes one after 100 000 entries if they are four times as large as the last snapshot, and after 1 GiB of entries
+/// at the latest. [`snapshot_every`](crate::HostBuilder::snapshot_every) changes that. A handwritten `save` may be a stub, so such a state
+/// in memory gets this default only if its program is [supervised](crate::HostBuilder::supervised), or calls
+/// [`one_build_at_a_time`](crate::HostBuilder::one_build_at_a_time).
+///
 /// # How a member takes a snapshot
 /// A member takes a snapshot in three steps. If one fails, it keeps its log, and tries again after the usual interval.
 ///
@@ -92,7 +98,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 ///
 /// # How a lost field is detected
 /// The trial of a new build fails if that skips any stored value. With mixed builds, a
-/// [strict](crate::HostBuilder::strict) member serves nothing if it skips stored values of the previous build, and also has a
+/// member serves nothing if it skips stored values of the previous build, and also has a
 /// field that the previous build's state lacks. A stored zero counts as a value if the new field has another value. If the member
 /// skips any other stored field, it only warns, once for each name. If its replay of the log then gives other values in the
 /// remaining fields, that counts as a changed rule.
@@ -105,7 +111,7 @@ type LoadNew<S> = fn(&mut dyn Read) -> io::Result<S>;
 /// | The replay of the log rebuilds the values of a renamed field | The member continues, unless the release also adds a field with a value. It warns that it has not compared these values |
 /// | The member has no record of the previous build's state, for example because it has received the snapshot | It judges by the snapshot alone. So it misses a new field that `skip_serializing_if` leaves out, and it treats a snapshot from two releases ago as one of the last release |
 /// | A field is renamed in a state with a handwritten `load`, or in an entity of a backup that you restore | The values are lost. There is a warning only if one of the library's decoders reads them |
-/// | A field is renamed in an enum with `tag` or `untagged`, or beside a field with `flatten` | A strict member finds the loss in its own files, but not in a snapshot that it receives. Any other member skips the values without a warning. Such a field in a command does cause a warning |
+/// | A field is renamed in an enum with `tag` or `untagged`, or beside a field with `flatten` | A member finds the loss in its own files, but not in a snapshot that it receives. Such a field in a command does cause a warning |
 pub trait Snapshot: Sized {
     /// The state at one moment. Commands that are applied later do not affect it.
     type Frozen: Send + 'static;
@@ -206,7 +212,7 @@ where
     }
 
     fn digest_by_serde(&self) -> Option<Digest> {
-        Some(Digest::of(self.clone()).lenient())
+        Some(Digest::of(self.clone()))
     }
 
     fn describe_initial_state(&self) -> InitialState {

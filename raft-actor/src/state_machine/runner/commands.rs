@@ -36,8 +36,8 @@ impl<S: StateMachine> MachineRunner<S> {
             }
             Deduplication::Key { key, tick } => self.apply_keyed(position, command.bytes, key, tick)?,
         };
-        if self.guard.traces_commands() {
-            self.guard.with(|guard| guard.trace_command(&mut self.state, command.bytes))?;
+        if self.guard.compares_commands() {
+            self.guard.with(|guard| guard.compare_command(&mut self.state, command.bytes))?;
         }
         replies.reply_to(position.index, outcome);
         Ok(())

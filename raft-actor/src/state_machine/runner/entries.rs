@@ -61,7 +61,6 @@ impl<S: StateMachine> MachineRunner<S> {
             DecodedEntry::Tick(tick) => self.apply_tick(&tick),
             DecodedEntry::InitialState { tick, saved } => self.apply_initial_state(&tick, saved)?,
             DecodedEntry::FirstState { tick, encoded } => self.apply_first_state(&tick, encoded)?,
-            DecodedEntry::OwnFirstState(tick) => self.apply_own_first_state(&tick),
             DecodedEntry::Check(tick) => self.apply_check(&tick)?,
 
             DecodedEntry::Version { versions, history } => return self.raise_versions(versions, history),

@@ -85,6 +85,7 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these four.
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
+    fn on_all_agreed(&mut self);
     fn store_leaders(&mut self);
     fn resume(&mut self, index: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
@@ -184,6 +185,10 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
 
     fn on_verdict(&mut self, index: LogIndex, verdict: Verdict) {
         self.follow_verdict(index, verdict);
+    }
+
+    fn on_all_agreed(&mut self) {
+        self.guard.with(StateGuard::on_all_agreed);
     }
 
     fn store_leaders(&mut self) {

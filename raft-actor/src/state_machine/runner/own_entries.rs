@@ -55,14 +55,6 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(self.apply_tick(tick))
     }
 
-    pub(super) fn apply_own_first_state(&mut self, tick: &Tick<'_>) -> CommandOutcome<S> {
-        let outcome = self.apply_tick(tick);
-        if let CommandOutcome::Done = outcome {
-            self.guard.with(|guard| guard.on_own_first_state());
-        }
-        outcome
-    }
-
     pub(super) fn apply_check(&mut self, tick: &Tick<'_>) -> Result<CommandOutcome<S>, EntryError> {
         let outcome = self.apply_tick(tick);
         if let CommandOutcome::Done = outcome {

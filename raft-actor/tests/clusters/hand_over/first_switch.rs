@@ -105,7 +105,7 @@ fn rollout_gives_the_state_of_an_outvoted_member_to_no_other() {
         old[0].admin().transfer_leadership(old[0].status().node_id).await.expect("it is up to date");
         old[0].write(()).await.expect("all nodes run");
         site.clock.sleep(SETTLING).await;
-        assert_eq!(old[2].read(()).await.expect("its program is not strict"), 95);
+        old[2].read(()).await.expect_err("most voters have another state");
 
         let mut new = Vec::new();
         for (id, node) in (1..).zip(&old[..2]) {

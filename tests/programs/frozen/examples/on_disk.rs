@@ -20,7 +20,6 @@ async fn start(host: HostBuilder, directory: &Path) -> Result<(RaftHandle<Accoun
         .node(1)
         .cluster("bank")
         .data_dir(directory.join("node"))
-        .strict()
         .transport(LocalNetwork::default().transport(1))
         .join() // never founds a second cluster, even if the directory is lost
         .start(accounts)

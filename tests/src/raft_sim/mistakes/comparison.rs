@@ -134,7 +134,7 @@ impl Operator<'_> {
         let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
         let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
         let mut majority = if counts { majority } else { Vec::new() };
-        let mut outvoted = if self.plan.is_strict && !majority.is_empty() { others } else { Vec::new() };
+        let mut outvoted = if majority.is_empty() { Vec::new() } else { others };
         if self.leaves_choice_to_operator(till, states, &majority, &outvoted)? {
             majority.retain(|node| !self.is_refuted(*node, till));
             outvoted.retain(|node| self.is_out(*node, till));

@@ -149,8 +149,7 @@ impl Operator<'_> {
             let build = if self.has_correction { CORRECTED_BUILD } else { chosen };
             let is_deployed =
                 self.machines.ids().into_iter().all(|node| observe(|seen| seen.server(node).installed) == build);
-            // A member that is not strict stores no state at its stop while the members differ.
-            if self.machines.are_settled() && (self.plan.is_strict || is_deployed) {
+            if self.machines.are_settled() {
                 let kept =
                     (0..self.plan.tills).filter(|till| !self.is_repairing(*till) && !self.keepers(*till).is_empty());
                 promised.extend(kept);

@@ -75,9 +75,6 @@ pub(super) struct Server {
     covered: BTreeSet<u64>,
     /// The payments that were acknowledged before this server got its empty disk, and that it has never applied rightly.
     inherited: BTreeSet<u64>,
-    /// The results that clients were told before this server got its empty disk, if it then has to replay the log by its own rules.
-    /// An agreement of all members clears them.
-    pub(super) told_before_replay: BTreeSet<Booking>,
     /// The last state of each till that was no mere replay, and the build that had it.
     pub(super) shown: BTreeMap<u64, (u64, Vec<Booking>)>,
     /// The state of each till that a majority has outvoted.
@@ -192,43 +189,12 @@ impl Observer {
         self.counts.mistake_rolled_back += u64::from(is_rollback);
     }
 
-    /// Returns whether a new member gets a snapshot in place of results that it would compute in another way. The library takes no
-    /// snapshot of a program that is not strict and has switched them off, because its `save` may be a stub.
-    pub(super) fn guards_new_members(&self) -> bool {
-        self.plan.is_strict || self.plan.snapshot_entries > 0
-    }
-
-    /// A server holds no member of this till, for example because its shard has moved away.
-    ///
-    /// If the shard returns, the server gets a new member, which has neither the log nor the record of the earlier one. So it is in the same
-    /// position as one with an empty disk, and `docs/reference/LIMITS.md` names that gap of a program without the guard. In any other program,
-    /// the results stay covered.
-    pub(super) fn on_member_gone(&mut self, node: NodeId, till: u64) {
-        if self.guards_new_members() {
-            return;
-        }
-        let tills = self.plan.tills;
-        let told = Vec::from_iter(self.told.iter().copied().filter(|told| told.id % tills == till));
-        let Server { process, computed, covered, told_before_replay, shown, .. } = self.server(node);
-        told_before_replay.extend(told);
-        covered.retain(|id| id % tills != till);
-        computed.retain(|id, _| id % tills != till);
-        shown.remove(&till);
-        process.applied.retain(|id| id % tills != till);
-        process.past_replay.remove(&till);
-        process.serving.remove(&till);
-        process.states.remove(&till);
-    }
-
     /// A server is about to join with an empty disk.
     pub(super) fn on_empty_disk(&mut self, node: NodeId, build: u64) {
-        let is_guarded = self.guards_new_members();
-        let guarded_tills = (0..self.plan.tills).filter(|_| is_guarded);
-        let inherited = BTreeSet::from_iter(guarded_tills.flat_map(|till| self.acknowledged(till)));
+        let inherited = BTreeSet::from_iter((0..self.plan.tills).flat_map(|till| self.acknowledged(till)));
         let meets_other_build = self.servers.values().flat_map(|its| its.shown.values()).any(|(its, _)| *its != build);
         self.counts.mistake_joined_with_other_build += u64::from(meets_other_build);
-        let told_before_replay = if is_guarded { BTreeSet::new() } else { self.told.clone() };
-        self.servers.insert(node, Server { installed: build, inherited, told_before_replay, ..Server::default() });
+        self.servers.insert(node, Server { installed: build, inherited, ..Server::default() });
     }
 
     /// This member has stopped cleanly, on a healthy disk.
@@ -248,7 +214,6 @@ impl Observer {
         for server in self.servers.values_mut() {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
-            server.told_before_replay.clear();
         }
         self.agreed.extend(bookings.iter().map(|booking| booking.id));
         self.told.retain(|told| bookings.contains(told));
@@ -289,9 +254,7 @@ impl Observer {
             Mistake::None | Mistake::Move => true,
             Mistake::Default if !plan.has_entities => true,
             Mistake::Default | Mistake::Rule if inherited.contains(&id) => true,
-            // A program that is not strict is guarded only against a changed build, and only while its members agree.
-            Mistake::Default | Mistake::Rule => covered.contains(&id) && (plan.is_strict || !self.has_differed),
-            Mistake::Flaw => covered.contains(&id) && plan.is_strict,
+            Mistake::Default | Mistake::Rule | Mistake::Flaw => covered.contains(&id),
         };
         let results = self.results.entry(id).or_default();
         if results.is_empty() || !is_covered {

@@ -63,7 +63,7 @@ impl<'a> Operator<'a> {
             let builder = accepts.iter().fold(builder.executable(build), |builder, name| builder.accept_replay(name));
             let builder = plan.check_state_every.into_iter().fold(builder, HostBuilder::check_state_every);
             Box::pin(async move {
-                let shop = tills::start(if plan.is_strict { builder.strict() } else { builder }, plan, hosts).await?;
+                let shop = tills::start(builder, plan, hosts).await?;
                 observe(|seen| seen.server(node).process.shop = Rc::downgrade(&shop));
                 for worker in shop.clients.iter().filter(|_| plan.has_workers).map(|client| client.deliver_receipts()) {
                     tokio::task::spawn_local(async move {
@@ -157,7 +157,6 @@ impl<'a> Operator<'a> {
         self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
         observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
         self.count_situations();
-        self.watch_moved_shards();
         for (node, shop) in self.machines.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
             for admin in shop.host.admins() {
                 let till = (0..self.plan.tills)
@@ -169,21 +168,6 @@ impl<'a> Operator<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Tells the observer of each server whose disk holds no member of a shard.
-    fn watch_moved_shards(&self) {
-        if !self.plan.has_entities || observe(|seen| seen.guards_new_members()) {
-            return;
-        }
-        let nodes = self.machines.ids();
-        for till in 0..self.plan.tills {
-            let Some(member) = nodes.iter().find_map(|node| shop(*node)?.member(till)) else { continue };
-            let stored = self.world.observe_group(member.group()).stored;
-            for node in nodes.iter().filter(|node| !stored.contains(node)) {
-                observe(|seen| seen.on_member_gone(*node, till));
-            }
-        }
     }
 
     /// Notes the state of a member that would answer with it. A read would not do, because only the leader of a shard answers those.
@@ -223,13 +207,12 @@ impl<'a> Operator<'a> {
             let has_reason = match cause {
                 None => true,
                 Some(FaultCause::AwaitsRepair) => !self.plan.keeps_log,
-                Some(FaultCause::Diverged) => has_differed && self.plan.is_strict,
+                Some(FaultCause::Diverged) => has_differed,
                 Some(FaultCause::ReplayDiffers) if may_lose_field => process.has_skipped_chips,
                 Some(FaultCause::ReplayDiffers) => {
                     // The build that has computed the results finds its data.
                     let is_changed = refused_build(status).map(|(build, _)| build) != Some(process.build);
-                    process.has_other_result
-                        && (is_changed || (self.plan.is_strict && self.plan.mistake == Mistake::Flaw))
+                    process.has_other_result && (is_changed || self.plan.mistake == Mistake::Flaw)
                 }
                 Some(_) => false,
             };

@@ -1,4 +1,4 @@
-//! A member of a strict program: when it tells its origin of an event, and when it stores its record.
+//! A member: when it tells its origin of an event, and when it stores its record.
 //!
 //! This file copies the order in which `raft-actor/src/state_machine/parts/guard` calls the rules, and does not run that code.
 

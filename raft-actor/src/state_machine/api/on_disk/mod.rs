@@ -345,6 +345,12 @@ pub trait OnDisk {
         None
     }
 
+    /// Returns whether the program is [supervised](crate::HostBuilder::supervised) even if its builder does not say so.
+    #[doc(hidden)]
+    fn asks_for_supervision(&self) -> bool {
+        false
+    }
+
     /// Gives the machine a way to stop its member if a query, a digest or a snapshot meets damaged data. Called once, when the
     /// machine starts.
     fn report_damage_to(&mut self, reporter: DamageReporter) {

@@ -30,8 +30,6 @@ pub(crate) enum DecodedEntry<'a> {
     InitialState { tick: Tick<'a>, saved: &'a [u8] },
     /// Any other state before the first command, after its [head](super::FirstState).
     FirstState { tick: Tick<'a>, encoded: &'a [u8] },
-    /// A member keeps another first state than the one in the log.
-    OwnFirstState(Tick<'a>),
     /// All members take a digest of their state.
     Check(Tick<'a>),
     /// The group uses these versions from here on. `history` names its history, if that has no name yet.
@@ -106,7 +104,7 @@ impl<'a> DecodedEntry<'a> {
             tags::CLOCK if rest.is_empty() => Self::Tick(tick),
             tags::CLOCK => Self::InitialState { tick, saved: rest },
             tags::FIRST_STATE if !rest.is_empty() => Self::FirstState { tick, encoded: rest },
-            tags::OWN_FIRST_STATE => Self::OwnFirstState(tick),
+            tags::OWN_FIRST_STATE => Self::Tick(tick),
             tags::CHECK => Self::Check(tick),
             tags::KEY => match CommandKey::read(&entry) {
                 Some((key, bytes)) => Self::Command(Command { bytes, deduplication: Deduplication::Key { key, tick } }),
@@ -132,7 +130,6 @@ impl<'a> DecodedEntry<'a> {
             | Self::Tick(_)
             | Self::InitialState { .. }
             | Self::FirstState { .. }
-            | Self::OwnFirstState(_)
             | Self::Check(_)
             | Self::Version { .. }
             | Self::Preamble(_)
@@ -153,7 +150,6 @@ impl<'a> DecodedEntry<'a> {
             Self::Command(_)
             | Self::InitialState { .. }
             | Self::FirstState { .. }
-            | Self::OwnFirstState(_)
             | Self::Version { .. }
             | Self::Preamble(_)
             | Self::Date(_)
@@ -173,11 +169,9 @@ impl<'a> DecodedEntry<'a> {
                 Deduplication::Key { tick, .. } => Some(tick.as_keep_alive()),
             },
             Self::KeepAlive(session) => Some(*session),
-            Self::Tick(tick)
-            | Self::InitialState { tick, .. }
-            | Self::FirstState { tick, .. }
-            | Self::OwnFirstState(tick)
-            | Self::Check(tick) => Some(tick.as_keep_alive()),
+            Self::Tick(tick) | Self::InitialState { tick, .. } | Self::FirstState { tick, .. } | Self::Check(tick) => {
+                Some(tick.as_keep_alive())
+            }
             Self::Version { .. }
             | Self::Preamble(_)
             | Self::Date(_)

@@ -52,6 +52,4 @@ pub(crate) use stamping::{
 };
 #[cfg(test)]
 pub(crate) use tests::{plain, session_of};
-pub(crate) use ticks::{
-    FirstState, REPLY_TO_TICK, TICK_BYTES, Tick, check_entry, initial_state_entry, own_first_state_entry, tick,
-};
+pub(crate) use ticks::{FirstState, REPLY_TO_TICK, TICK_BYTES, Tick, check_entry, initial_state_entry, tick};

@@ -144,8 +144,7 @@ fn tick_check_and_own_first_state_are_stored_as_keep_alives() {
     assert_eq!(decode(&bytes), DecodedEntry::Check(its_tick));
 
     let (bytes, its_tick) = reserved("\0own");
-    assert_eq!(own_first_state_entry(), bytes);
-    assert_eq!(decode(&bytes), DecodedEntry::OwnFirstState(its_tick));
+    assert_eq!(decode(&bytes), DecodedEntry::Tick(its_tick));
 }
 
 #[test]
@@ -305,10 +304,7 @@ fn encode(entry: &DecodedEntry<'_>) -> Option<Vec<u8>> {
                 with_header(KEEP_ALIVE, &[&head, *bytes].concat())
             }
         },
-        DecodedEntry::KeepAlive(_)
-        | DecodedEntry::Tick(_)
-        | DecodedEntry::OwnFirstState(_)
-        | DecodedEntry::Check(_) => with_header(KEEP_ALIVE, &[]),
+        DecodedEntry::KeepAlive(_) | DecodedEntry::Tick(_) | DecodedEntry::Check(_) => with_header(KEEP_ALIVE, &[]),
         DecodedEntry::InitialState { saved: rest, .. } | DecodedEntry::FirstState { encoded: rest, .. } => {
             with_header(KEEP_ALIVE, rest)
         }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::session::{LeaderStamp, SESSION_HEAD_BYTES, SessionHeader, StampedSession, keep_alive};
 use super::stamping::stamp;
-use super::tags::{CHECK, CLOCK, FIRST_STATE, OWN_FIRST_STATE};
+use super::tags::{CHECK, CLOCK, FIRST_STATE};
 use crate::callers::Failure;
 use crate::encoding::{StateHash, decode_record, encode_to_vec};
 use crate::executable::Build;
@@ -60,11 +60,6 @@ pub(crate) fn tick(given: LeaderStamp) -> [u8; TICK_BYTES] {
 /// Creates the entry at which all members take a digest of their state. The leader has to stamp it.
 pub(crate) fn check_entry() -> Vec<u8> {
     named(CHECK)
-}
-
-/// Creates the entry with which a member says that it keeps a first state of its own. The leader has to stamp it.
-pub(crate) fn own_first_state_entry() -> Vec<u8> {
-    named(OWN_FIRST_STATE)
 }
 
 /// Creates the entry with this state, if the state can be written into the log. The leader has to stamp it. `digest`: the state

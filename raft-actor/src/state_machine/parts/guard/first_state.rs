@@ -3,7 +3,6 @@
 use super::any_state::AnyState;
 use super::lost_fields::LossWatch;
 use super::machine::Guarded;
-use super::messages::GuardNotice;
 use super::record::Record;
 use super::setup::GuardSetup;
 use super::unstable_digest::StabilityTest;
@@ -33,22 +32,15 @@ impl FirstStateStep<'_> {
             }
             return Ok(());
         }
-        // A program may give each member its own values, such as its name. A strict one shows that by leaving them out of its digest.
-        let has_same_digest = has_digest(machine, first.digest);
-        if has_same_digest || (is_same_build && !self.setup.rules.is_strict) {
-            if !has_same_digest {
-                crate::log::warn!(
-                    "this node's first state differs from the one in the log, although the executable is the same. This program is not \
-                    strict, so the node keeps its own"
-                );
-                self.setup.notify(GuardNotice::KeepsFirstState);
-            }
+        // A program may give each member its own values, such as its name. It shows that by leaving them out of its digest.
+        if has_digest(machine, first.digest) {
             self.record.keep_first_state();
             return Ok(());
         }
         crate::log::warn!(
             "this build has another first state than the one with which the group began. The node continues from \
-            the one in the log; to change the state, write a command"
+            the one in the log. To change the state, write a command. If each node is meant to have values of its own, leave them out \
+            of a digest"
         );
         self.load(machine, saved).map_err(|error| {
             format!("the group's first state cannot be loaded ({error}); new fields need #[serde(default)]")
@@ -79,13 +71,6 @@ impl FirstStateStep<'_> {
         unread.note();
         if let Some(losses) = &mut self.losses {
             losses.examine_first_state(machine.state(), saved, unread);
-        }
-    }
-
-    /// Another member has kept its own first state. Only so does the member that has written the first state learn of the difference.
-    pub(super) fn on_kept_by_other(&mut self) {
-        if !self.setup.rules.is_strict {
-            self.record.keep_first_state();
         }
     }
 }

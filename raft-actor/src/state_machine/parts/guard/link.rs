@@ -3,7 +3,6 @@
 use raft_actor_core::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use tracing::span::EnteredSpan;
 
-use super::checks::trace_time_max;
 use super::machine::Guarded;
 use super::state_guard::StateGuard;
 use crate::callers::Fault;
@@ -19,7 +18,7 @@ pub(crate) struct GuardLink {
     replays_through: LogIndex,
     /// The end of the entries that another build may have applied.
     inherited_through: LogIndex,
-    traces_commands: bool,
+    compares_commands: bool,
     /// The term whose commands the guard need not hear of again until it next works, which it does at each check.
     admitted_term: Option<Term>,
     /// See [`StateGuard::next_comparison`].
@@ -39,7 +38,7 @@ impl GuardLink {
             node: guard.setup().node,
             replays_through: guard.setup().rules.replays_through.index,
             inherited_through: guard.inherited_log_end(),
-            traces_commands: !trace_time_max(guard.setup()).is_zero(),
+            compares_commands: guard.setup().compared_commands().is_some(),
             admitted_term: None,
             next_comparison: guard.next_comparison(),
             is_unchecked: guard.at_start().is_from_database,
@@ -109,8 +108,8 @@ impl GuardLink {
 
     /// Returns whether the guard takes a digest after each command.
     #[inline]
-    pub(crate) fn traces_commands(&self) -> bool {
-        self.traces_commands
+    pub(crate) fn compares_commands(&self) -> bool {
+        self.compares_commands
     }
 
     /// Returns the next entry after which [`compare_replay`](Self::compare_replay) has to be called.

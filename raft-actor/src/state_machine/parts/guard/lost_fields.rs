@@ -1,4 +1,4 @@
-//! Keeps a strict member from serving a state that has lost stored values, because a field was moved or renamed, or its new type rounds.
+//! Keeps a member from serving a state that has lost stored values, because a field was moved or renamed, or its new type rounds.
 //!
 //! | the values come from | the member decides |
 //! |---|---|
@@ -42,8 +42,8 @@ const NAMED_MAX: usize = 5;
 /// What the host says about losses.
 #[derive(Clone, Default)]
 pub(crate) struct LossRules {
-    /// Whether the program is strict, and keeps its state in memory.
-    pub(crate) is_binding: bool,
+    /// A database keeps its values whatever a build reads of them.
+    pub(crate) is_in_memory: bool,
     pub(crate) build: Build,
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     /// Whether the member runs for development, which changes only the advice.
@@ -91,7 +91,7 @@ impl LossRules {
 
     /// Fails if `state` would lose values of this snapshot. That is for a recovery and a salvage, which save the state before a member runs.
     pub(crate) fn check_snapshot(&self, state: &dyn AnyState, snapshot: &SnapshotFile) -> io::Result<()> {
-        if !self.is_binding || self.accepts_loss() {
+        if !self.is_in_memory || self.accepts_loss() {
             return Ok(());
         }
         let dropped = survey_snapshot(state, snapshot, &Unread::default());
@@ -130,7 +130,7 @@ impl LossWatch {
         unread: &Unread,
         file: &mut RecordFile,
     ) {
-        if !self.rules.is_binding {
+        if !self.rules.is_in_memory {
             return;
         }
         let id = snapshot.id();
@@ -246,7 +246,7 @@ impl LossWatch {
 
     /// The replay of another build's log may have loaded the first state, which is `saved`, and has left this of it unread.
     pub(super) fn examine_first_state(&mut self, state: &dyn AnyState, mut saved: &[u8], unread: Unread) {
-        if self.rules.is_binding && !unread.is_empty() {
+        if self.rules.is_in_memory && !unread.is_empty() {
             self.dropped_of_first_state = survey(state, &mut saved, &unread).fields;
             self.skipped_in_first_state = unread.skipped;
         }
@@ -262,7 +262,7 @@ impl LossWatch {
         replayed: Option<&StateHash>,
         skipped: &BTreeMap<String, LogIndex>,
     ) -> Result<(), Fault> {
-        if !self.rules.is_binding {
+        if !self.rules.is_in_memory {
             return Ok(());
         }
         let suspicion = self.suspicion.take();
@@ -307,7 +307,7 @@ impl LossWatch {
     ) -> Result<(), Fault> {
         self.suspicion = None;
         self.refusal = None;
-        if !self.rules.is_binding || unread.skipped.is_empty() {
+        if !self.rules.is_in_memory || unread.skipped.is_empty() {
             return Ok(());
         }
         let id = snapshot.id();

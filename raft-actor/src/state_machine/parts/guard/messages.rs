@@ -16,8 +16,6 @@ pub(crate) enum GuardNotice {
     Diverged(Fault),
     /// It may serve again.
     Agrees,
-    /// Its first state differs from the one in the log, which the other members have to know.
-    KeepsFirstState,
     /// The state of its last stop has become its newest snapshot, because the log before it gives another state.
     AdoptedStopState(Box<SnapshotMeta>),
     /// It is about to halt, because another build has applied the log differently.
@@ -42,6 +40,8 @@ pub(crate) enum GuardNotice {
 pub(crate) enum GuardOrder {
     /// The check at this index has a result for this member.
     Judged(LogIndex, Verdict),
+    /// A check has found that all members have one state.
+    AllAgree,
     /// The member has met a leader or has become one, and not all leaders had its build.
     MetLeader,
     /// Serve again with the present state, because the operator has chosen it. Has the index at which the member has stopped serving.

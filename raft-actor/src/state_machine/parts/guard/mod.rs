@@ -3,7 +3,8 @@
 //! | file | guards against | by |
 //! |---|---|---|
 //! | `first_state` | a changed `Default` | the first state in the log |
-//! | `checks` | an `apply` that is not deterministic | digests, which the members compare; a strict member that differs serves nothing |
+//! | `checks` | an `apply` that is not deterministic | digests, which the members compare; a member that differs serves nothing |
+//! | `command_comparison` | | a digest after each command, if all members run in one process |
 //! | `replay` | a changed rule | a comparison of each replay with the *recorded states*, on which the members have agreed |
 //! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
 //! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
@@ -33,6 +34,7 @@ mod start_decision;
 
 // Tools: access to the state machine and to the node.
 mod any_state;
+mod command_comparison;
 mod development;
 mod job_keys;
 mod machine;
@@ -48,6 +50,7 @@ mod record_writer;
 
 // Parts: one job each. They do not use each other.
 mod checks;
+mod command_digests;
 mod comparison;
 mod inherited_log;
 mod lost_fields;
@@ -67,6 +70,7 @@ mod state_guard;
 
 pub(crate) use any_state::AnyState;
 pub(crate) use at_stop::{STOP_WAIT_MAX, SaveAtStop, warn_of_large_state, warn_of_unsaved_state};
+pub use command_comparison::CommandComparison;
 pub(crate) use link::GuardLink;
 pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use machine::{Guarded, WriteState};
@@ -74,7 +78,7 @@ pub(crate) use messages::{GuardNotice, GuardOrder, Verdict};
 pub(crate) use nested_actors::OwnActors;
 #[cfg(feature = "explore")]
 pub use origin::explored::{ExploredOrigin, ExploredReplay, ExploredStanding};
-pub(crate) use recent_digests::{RecentDigests, TracedCommand};
+pub(crate) use recent_digests::RecentDigests;
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
 pub(crate) use replay_refusal::{RefusedReplay, WayOn};

@@ -1,41 +1,28 @@
 //! The digests and the origin of a member's state, which its state machine shares with its node.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use raft_actor_core::{LogIndex, LogPosition, Term};
 
 use super::any_state::AnyState;
+use super::command_comparison::ComparedCommands;
 use super::origin::Origin;
 use super::recorded::RecordedState;
 use super::unstable_digest::{StabilityTest, warn_of_unstable_digest};
 use crate::encoding::StateHash;
-use crate::envelope::{AnyOrderDigest, CommandDigest, ListOrder, MemberDigest, Standing, Trust};
+use crate::envelope::{AnyOrderDigest, ListOrder, MemberDigest, Standing, Trust};
 use crate::executable::Executable;
-use crate::state_machine::api::digest::ShowCommand;
 
 /// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
 const COMPUTING_MAX: usize = 2;
 /// Number of digests that a member remembers, for other members that ask late.
 const REMEMBERED_MAX: usize = 8;
-/// Maximum number of commands with a digest of their own since the members last agreed.
-const TRACED_MAX: usize = 4096;
-
-/// A command after which the member has taken a digest.
-#[derive(Clone)]
-pub(crate) struct TracedCommand {
-    pub(crate) digest: CommandDigest,
-    /// `None` if it is large.
-    pub(crate) bytes: Option<Bytes>,
-    pub(crate) show: ShowCommand,
-}
 
 /// The latest digests of a member. Its state machine writes them, and its node reads them.
 pub(crate) struct RecentDigests {
-    /// How long the digests of single commands may take between two checks.
-    trace_time_max: Duration,
+    compared_commands: Option<Arc<ComparedCommands>>,
     shared: Mutex<Digests>,
 }
 
@@ -50,16 +37,14 @@ struct Digests {
     /// Whether the next check has to test the order of lists, and whether a test has found that it varies.
     wants_order_test: bool,
     has_varying_order: bool,
-    traced: Vec<TracedCommand>,
     origin: Origin,
     /// The last check at which all members had one state.
     last_unanimous: LogIndex,
-    is_outvoted: bool,
 }
 
 impl RecentDigests {
-    pub(crate) fn new(trace_time_max: Duration) -> Self {
-        Self { trace_time_max, shared: Mutex::new(Digests { cost: Some(Duration::ZERO), ..Digests::default() }) }
+    pub(crate) fn new(compared_commands: Option<Arc<ComparedCommands>>) -> Self {
+        Self { compared_commands, shared: Mutex::new(Digests { cost: Some(Duration::ZERO), ..Digests::default() }) }
     }
 
     pub(crate) fn at(&self, index: LogIndex) -> Option<MemberDigest> {
@@ -78,33 +63,14 @@ impl RecentDigests {
         if all.cost.is_some() { Some(all.steady_cost) } else { None }
     }
 
-    /// Returns the traced commands between the last agreement and this entry.
-    pub(crate) fn traced_before(&self, index: LogIndex) -> Vec<TracedCommand> {
-        self.lock().traced.iter().take_while(|command| command.digest.index < index).cloned().collect()
-    }
-
-    pub(super) fn trace_time_max(&self) -> Duration {
-        self.trace_time_max
-    }
-
-    /// Returns whether there is space for the digest of one more command, and whether the last digest took less than `time_left`.
-    pub(super) fn can_trace(&self, time_left: Duration) -> bool {
-        let all = self.lock();
-        let Some(cost) = all.cost else { return false };
-        all.traced.len() < TRACED_MAX && cost < time_left
-    }
-
-    pub(super) fn add_traced(&self, command: TracedCommand) {
-        self.lock().traced.push(command);
+    /// Returns where the members of this process compare their states after each command, if they do.
+    pub(crate) fn compared_commands(&self) -> Option<&ComparedCommands> {
+        self.compared_commands.as_deref()
     }
 
     /// Takes the state of the check at this index, because the members have agreed on it.
     pub(super) fn take_candidate(&self, index: LogIndex) -> Option<RecordedState> {
         self.lock().candidates.remove(&index)
-    }
-
-    pub(crate) fn note_agreement(&self, index: LogIndex) {
-        self.lock().traced.retain(|command| command.digest.index > index);
     }
 
     pub(crate) fn note_unanimous(&self, index: LogIndex) {
@@ -114,16 +80,6 @@ impl RecentDigests {
     /// Returns the last check of this run at which all members had one state, or zero.
     pub(crate) fn last_unanimous(&self) -> LogIndex {
         self.lock().last_unanimous
-    }
-
-    pub(crate) fn set_outvoted(&self, is_outvoted: bool) {
-        self.lock().is_outvoted = is_outvoted;
-    }
-
-    /// Returns whether the last check at which most voters had one state has found this member with another one. It goes on serving if
-    /// its program is not strict.
-    pub(crate) fn is_outvoted(&self) -> bool {
-        self.lock().is_outvoted
     }
 
     /// Says whether the following checks have to test if the lists of the state keep their order.

@@ -8,26 +8,27 @@
 //! A file that cannot be read fails the start, because it may be intact: the member would overwrite it, and remove the state of its stop.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::sync::Arc;
 
 use raft_actor_core::{DirectoryId, LogIndex, LogPosition, Term};
 use serde::{Deserialize, Serialize};
 
-use super::nested_actors::{ActorVersions, OwnActors};
+use super::nested_actors::ActorVersions;
 use super::origin::Origin;
 use super::recent_digests::RecentDigests;
 use super::record_writer::{RecordWriter, WriterOwner};
 use super::recorded::{LoadedSnapshot, RecordedState, add_state};
 use super::rules::name_of_replay;
 use super::setup::GuardSetup;
-use super::start_decision::{DatabaseStart, FirstPhase, FoundRecord, GuardStart};
+use super::start_decision::{DatabaseStart, FirstPhase, GuardStart};
 use crate::executable::{Build, Executable};
-use crate::log_storage::{LogError, SealedFile};
+use crate::log_storage::SealedFile;
 use crate::state_machine::formats::snapshots::{SnapshotId, SnapshotStore};
 
+mod at_start;
 mod earlier_states;
 
+pub(crate) use at_start::RecordFile;
 pub(crate) use earlier_states::EarlierStates;
 
 /// What a member knows about its states in earlier runs.
@@ -64,6 +65,10 @@ struct StateRecord {
     /// Whether `build` runs the user's code, and has a state although none is in charge. Only an executable that allows mixed builds may then follow.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     awaits_first_switch: bool,
+    /// Whether a check may keep this member from serving. Without this field, the record may be that of a *lenient* program, whose members
+    /// were allowed to differ. They then keep serving until they have agreed once, so that the group can get a build with a digest.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_strict: bool,
     /// The actors of the last build that has stored this record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     actors: Option<ActorVersions>,
@@ -140,6 +145,7 @@ impl Record {
         };
         record.share_origin(setup.rules.replays_through.term);
         record.content.states.retain(|state| state.position.index > start.applied);
+        record.content.is_strict = plan.is_strict;
         let found = record.content.clone();
         if plan.forgets_states {
             record.content.states.clear();
@@ -210,6 +216,10 @@ impl Record {
 
     pub(super) fn diverged(&self) -> Option<&(LogIndex, String)> {
         self.content.diverged.as_ref()
+    }
+
+    pub(super) fn is_strict(&self) -> bool {
+        self.content.is_strict
     }
 
     pub(super) fn keeps_first_state(&self) -> bool {
@@ -286,16 +296,18 @@ impl Record {
 
     /// The check at this index has found the member apart from a majority. The first such check stays in the record.
     pub(super) fn on_divergence(&mut self, index: LogIndex, reason: String) {
-        if self.content.diverged.is_none() {
+        // Otherwise a restart would forget that this member has diverged.
+        self.repeat_failed_store();
+        if self.content.is_strict && self.content.diverged.is_none() {
             self.content.diverged = Some((index, reason));
             self.store();
         }
     }
 
-    /// The recorded states prove nothing, so no replay may be compared with them.
-    pub(super) fn forget_states(&mut self) {
-        if !std::mem::take(&mut self.content.states).is_empty() {
-            self.store();
+    /// All members have had one state, so they are not meant to differ.
+    pub(super) fn become_strict(&mut self) {
+        if !std::mem::replace(&mut self.content.is_strict, true) && self.is_own() {
+            self.store_soon();
         }
     }
 
@@ -379,6 +391,8 @@ impl Record {
         if !self.knows_later_switch(index) {
             self.knows_build_in_charge = !ends;
         }
+        // The first switch follows a check at which all members agree.
+        self.content.is_strict = true;
         self.store_wait_for_switch();
         if !is_recorded && !self.knows_later_switch(index) {
             self.content.in_charge = own;
@@ -521,76 +535,6 @@ impl StopRecord {
         self.content.at_stop = Some(id);
         self.writer.store(&self.content);
     }
-}
-
-/// The record of a member that is about to start.
-pub(crate) struct RecordFile {
-    found: StateRecord,
-    file: WriterOwner<StateRecord>,
-}
-
-impl RecordFile {
-    /// Reads the record from the directory of a group's snapshots.
-    pub(crate) fn open(snapshots: &SnapshotStore, directory: DirectoryId) -> Result<Self, LogError> {
-        let files = snapshots.for_guard();
-        let found = match files.read_record::<StateRecord>()? {
-            Some(record) if record.directory == Some(directory) => record,
-            Some(_) | None => StateRecord { directory: Some(directory), ..StateRecord::default() },
-        };
-        if found.at_stop.is_none() {
-            files.remove_stop_state();
-        }
-        Ok(Self { found, file: WriterOwner::new(files, warn_of_failed_store) })
-    }
-
-    /// Warns of the edits of nested actors that have no effect.
-    pub(crate) fn note_actors(&mut self, own: &OwnActors) {
-        let Some(earlier) = self.found.actors.replace(own.versions()) else { return };
-        own.warnings(&earlier).iter().for_each(|warning| crate::log::warn!("{warning}"));
-    }
-
-    /// Returns what the judgement of the start needs.
-    pub(crate) fn summary(&self) -> FoundRecord {
-        let found = &self.found;
-        FoundRecord {
-            build: found.build,
-            last_state: found.states.last().map(|state| state.position.index),
-            stop_state: found.at_stop.map(|id| id.position.index),
-            diverged: found.diverged.clone(),
-            origin: found.origin,
-            inherited_through: found.inherited.through,
-            is_rebuilding: found.inherited.is_rebuilding,
-            in_charge: found.in_charge,
-            in_charge_since: found.in_charge_since,
-            awaits_first_switch: found.awaits_first_switch,
-        }
-    }
-
-    pub(super) fn build(&self) -> Build {
-        self.found.build
-    }
-
-    pub(super) fn states(&self) -> &[RecordedState] {
-        &self.found.states
-    }
-
-    /// Returns what an earlier run has made of this snapshot.
-    pub(super) fn loaded(&self, id: SnapshotId) -> Option<&LoadedSnapshot> {
-        let loaded = self.found.loaded.as_ref()?;
-        if loaded.id == id { Some(loaded) } else { None }
-    }
-
-    /// This build has loaded the newest snapshot, and may serve from it. Until a replay is checked, the file stays as it is.
-    pub(super) fn on_snapshot_loaded(&mut self, snapshot: LoadedSnapshot, has_state_ahead: bool) {
-        self.found.loaded = Some(snapshot);
-        if !has_state_ahead {
-            self.file.writer().store(&self.found);
-        }
-    }
-}
-
-fn warn_of_failed_store(error: &dyn Display) {
-    crate::log::warn!(%error, "this member cannot record its state, so its next replay is checked only up to an earlier entry");
 }
 
 #[cfg(test)]

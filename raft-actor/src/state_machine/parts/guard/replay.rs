@@ -10,7 +10,6 @@ use std::time::Duration;
 use raft_actor_core::LogIndex;
 
 use super::at_stop::{AdoptedState, ReturnToStop, StopStateOutcome};
-use super::checks::Checks;
 use super::comparison::Reference;
 use super::development::{accept_after_edit, warn_of_edit};
 use super::lost_fields::LossWatch;
@@ -78,7 +77,6 @@ pub(super) struct ReplayStep<'a> {
     pub(super) skipped: &'a SkippedFields,
     pub(super) record: &'a mut Record,
     pub(super) losses: &'a mut LossWatch,
-    pub(super) checks: &'a mut Checks,
 }
 
 impl ReplayCheck {
@@ -129,7 +127,7 @@ impl ReplayCheck {
     pub(super) fn is_unproven(&self, losses: &LossWatch, applied: LogIndex) -> bool {
         let Some(replay) = self.running() else { return false };
         let has_begun = unproven_after(replay.began_after, losses.is_suspicious()) < applied;
-        has_begun && applied < replay.plan.unproven_before()
+        has_begun && applied < replay.plan.last
     }
 
     /// Returns the next entry after which [`compare`](Self::compare) has to be called.
@@ -204,7 +202,7 @@ impl ReplayCheck {
                     Ok(false)
                 }
                 None => {
-                    let outcome = step.compare_with_last(machine, &mut replay, has_unchecked);
+                    let outcome = step.compare_with_last(machine, &mut replay);
                     self.end(step, replay, outcome)
                 }
             },
@@ -285,12 +283,7 @@ impl ReplayStep<'_> {
     }
 
     /// Returns whether the replay has confirmed the last recorded state. Fails if the member must halt.
-    fn compare_with_last(
-        &mut self,
-        machine: &mut dyn Guarded,
-        replay: &mut ReplayProgress,
-        has_unchecked: bool,
-    ) -> Result<bool, Fault> {
+    fn compare_with_last(&mut self, machine: &mut dyn Guarded, replay: &mut ReplayProgress) -> Result<bool, Fault> {
         let last = replay.last.clone();
         let (comparison, replayed) = self.compare_with(machine, replay, &last);
         if !self.setup.notices.is_running() {
@@ -305,9 +298,6 @@ impl ReplayStep<'_> {
         let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
-            has_applied_no_command: !has_unchecked && replay.wrong.right_at == LogIndex::ZERO,
-            is_strict: self.setup.rules.is_strict,
-            is_binding: replay.plan.is_binding,
             is_accepted: is_replay_accepted(self.setup, self.record),
             is_rolled_back: replay.plan.is_rolled_back,
             regains_field: self.regained_field(replay).is_some(),
@@ -373,10 +363,6 @@ impl ReplayStep<'_> {
             Decision::ContinueAsAccepted => crate::log::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
             ),
-            Decision::ContinueLeniently => crate::log::warn!(
-                "the replay of {entries} gives another state than before: apply is not deterministic. This program is \
-                not strict, so the node continues; see docs/guide/STATE_MACHINES.md#what-the-library-catches"
-            ),
         }
         Ok(())
     }
@@ -394,7 +380,6 @@ impl ReplayStep<'_> {
     fn on_stop_state_adopted(&mut self, machine: &dyn Guarded, replay: &mut ReplayProgress, adopted: AdoptedState) {
         let index = machine.covered().position.index;
         replay.confirmed.clear();
-        self.checks.forget_traced(self.setup, index);
         self.record.note_inherited_results(index);
         self.losses.on_stop_state_adopted(self.record, machine, adopted.id);
         self.setup.notify(GuardNotice::AdoptedStopState(Box::new(adopted.meta)));

@@ -28,11 +28,6 @@ pub(super) struct Findings {
     pub(super) comparison: Comparison,
     /// Whether the replayed state has a digest. Without one, the comparison is unknown.
     pub(super) has_digest: bool,
-    /// Whether the state is still the one before the group's first command.
-    pub(super) has_applied_no_command: bool,
-    pub(super) is_strict: bool,
-    /// Whether a difference stops the member, because the program is strict or the build has changed.
-    pub(super) is_binding: bool,
     /// Whether the operator has given up the earlier results.
     pub(super) is_accepted: bool,
     /// Whether the member has returned to the build that has answered the commands. The recorded state is then one that no client was
@@ -54,20 +49,12 @@ pub(super) enum Decision {
     ContinueAfterRollback,
     /// Continue with a warning, because the operator has accepted the difference.
     ContinueAsAccepted,
-    /// Continue with a warning, because the program may store what differs from run to run.
-    ContinueLeniently,
 }
 
 impl Findings {
-    /// Before the first command, there is no result to keep. Loading the state of the stop would even do harm: it holds the first state of
-    /// the earlier build, which a member that is not strict would then prefer to the first state that the leader writes into the log.
-    fn has_nothing_to_keep(self) -> bool {
-        self.has_applied_no_command && !self.is_strict
-    }
-
     fn must_keep_results(self) -> bool {
         let are_given_up = self.is_accepted || self.is_rolled_back;
-        self.is_binding && self.has_digest && !are_given_up && !self.has_nothing_to_keep()
+        self.has_digest && !are_given_up
     }
 
     /// Returns whether the member should continue from the state of its last stop. Only if it cannot, [`decide`] says how to go on.
@@ -85,11 +72,9 @@ impl Findings {
 pub(super) fn decide(findings: Findings) -> Decision {
     match findings.comparison {
         Comparison::Same => Decision::Continue,
-        Comparison::Differs | Comparison::Unknown if findings.has_nothing_to_keep() => Decision::Continue,
-        Comparison::Differs if findings.must_keep_results() => Decision::Refuse,
         Comparison::Differs if findings.is_rolled_back => Decision::ContinueAfterRollback,
         Comparison::Differs if findings.is_accepted => Decision::ContinueAsAccepted,
-        Comparison::Differs => Decision::ContinueLeniently,
+        Comparison::Differs => Decision::Refuse,
         // A false alarm is worse than the fault, so only a proven difference stops a member.
         Comparison::Unknown => Decision::ContinueUnchecked,
     }
@@ -103,9 +88,6 @@ mod tests {
     const DIFFERS: Findings = Findings {
         comparison: Comparison::Differs,
         has_digest: true,
-        has_applied_no_command: false,
-        is_strict: false,
-        is_binding: true,
         is_accepted: false,
         is_rolled_back: false,
         regains_field: false,
@@ -133,9 +115,8 @@ mod tests {
     }
 
     #[test]
-    fn accepted_or_lenient_difference_continues() {
+    fn accepted_difference_continues() {
         assert_eq!(judge(Findings { is_accepted: true, ..DIFFERS }), (false, Decision::ContinueAsAccepted));
-        assert_eq!(judge(Findings { is_binding: false, ..DIFFERS }), (false, Decision::ContinueLeniently));
     }
 
     #[test]
@@ -147,12 +128,5 @@ mod tests {
     fn unknown_comparison_never_stops_a_member() {
         assert_eq!(judge(UNKNOWN), (true, Decision::ContinueUnchecked));
         assert_eq!(judge(Findings { has_digest: false, ..UNKNOWN }), (false, Decision::ContinueUnchecked));
-    }
-
-    #[test]
-    fn only_a_strict_member_keeps_the_state_before_the_first_command() {
-        let unused = Findings { has_applied_no_command: true, ..DIFFERS };
-        assert_eq!(judge(unused), (false, Decision::Continue));
-        assert_eq!(judge(Findings { is_strict: true, ..unused }), (true, Decision::Refuse));
     }
 }

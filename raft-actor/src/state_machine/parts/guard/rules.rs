@@ -12,7 +12,8 @@ use crate::executable::Build;
 pub(crate) struct GuardRules {
     /// `None` if the executable cannot be read.
     pub(crate) build: Option<Build>,
-    pub(crate) is_strict: bool,
+    /// Whether the releases that had a lenient mode did not use it for this program.
+    pub(crate) was_always_strict: bool,
     /// The names of what the operator accepts, with commas between them: a changed replay, a lost field, or both.
     pub(crate) accepts_replay_of: Option<Arc<str>>,
     /// See [`accept_any_replay`](crate::internal::accept_any_replay).
@@ -41,8 +42,7 @@ impl GuardRules {
     /// Returns why the member must not serve, if a check has found it apart from a majority. `diverged`: that check, and its message.
     pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>) -> Option<Fault> {
         let (index, reason) = diverged?;
-        let stops_serving = self.is_strict && self.has_digest;
-        if !stops_serving {
+        if !self.has_digest {
             return None;
         }
         Some(Fault::new(FaultCause::Diverged, *index, reason.as_str()))

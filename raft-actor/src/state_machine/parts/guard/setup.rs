@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use raft_actor_core::NodeId;
 
+use super::command_comparison::ComparedCommands;
 use super::messages::GuardNotice;
 use super::recent_digests::RecentDigests;
 use super::rules::GuardRules;
@@ -27,6 +28,11 @@ pub(crate) struct GuardSetup {
 impl GuardSetup {
     pub(super) fn notify(&self, notice: GuardNotice) {
         self.notices.do_send(notice);
+    }
+
+    /// Returns where the members of this process compare their states after each command, if they do.
+    pub(super) fn compared_commands(&self) -> Option<&ComparedCommands> {
+        self.digests.as_ref()?.compared_commands()
     }
 
     /// Keeps the version from rising for as long as the result exists, so that the earlier build can return.

@@ -53,6 +53,8 @@ pub(crate) struct FoundRecord {
     pub(crate) in_charge_since: Option<LogIndex>,
     /// Whether `build` runs the user's code, and has had a state here although none was in charge.
     pub(crate) awaits_first_switch: bool,
+    /// Whether a check may keep the member from serving.
+    pub(crate) is_strict: bool,
 }
 
 impl FoundRecord {
@@ -116,21 +118,12 @@ pub(super) enum FirstPhase {
 pub(super) struct ComparisonPlan {
     /// The entry of the last recorded state.
     pub(super) last: LogIndex,
-    /// Whether a difference stops the member.
-    pub(super) is_binding: bool,
     /// Whether the member has returned to the build that has answered all commands meanwhile.
     pub(super) is_rolled_back: bool,
     /// Whether another build may have applied entries after the last recorded state.
     pub(super) has_unrecorded_end: bool,
     /// Whether the version of the data directory must not rise until then, so that the earlier build can return.
     pub(super) holds_version: bool,
-}
-
-impl ComparisonPlan {
-    /// Returns the entry before which the state must be neither shown nor saved, because it may be wrong. Zero if there is none.
-    pub(super) fn unproven_before(self) -> LogIndex {
-        if self.is_binding { self.last } else { LogIndex::ZERO }
-    }
 }
 
 /// How a state on disk goes on.
@@ -165,6 +158,8 @@ pub(super) struct RecordPlan {
     pub(super) knows_build_in_charge: bool,
     /// See [`FoundState::has_results`].
     pub(super) has_results: bool,
+    /// See [`FoundRecord::is_strict`].
+    pub(super) is_strict: bool,
 }
 
 /// How far a member may rely on the state that it starts with, and on its replay.
@@ -271,6 +266,13 @@ impl Start<'_> {
         self.found.is_in_charge || self.found.is_standby
     }
 
+    /// Only the record of an earlier release can be that of a lenient program. Such a member has never stopped for a check, and has had no
+    /// build in charge.
+    fn is_strict(&self) -> bool {
+        let was_strict = self.rules.was_always_strict || self.record.diverged.is_some() || self.knows_build_in_charge();
+        !self.has_record() || self.record.is_strict || was_strict
+    }
+
     fn is_rolled_back(&self) -> bool {
         let Some(build) = self.rules.build else { return false };
         self.record.origin.is_rollback_to(build.executable())
@@ -287,7 +289,6 @@ impl Start<'_> {
         {
             return FirstPhase::Compare(ComparisonPlan {
                 last,
-                is_binding: self.rules.is_strict || self.follows_other_build(),
                 is_rolled_back: self.is_rolled_back(),
                 has_unrecorded_end,
                 holds_version: self.may_have_new_build(),
@@ -339,6 +340,7 @@ impl Start<'_> {
             may_change_rules: self.found.may_change_rules,
             knows_build_in_charge: self.knows_build_in_charge(),
             has_results: self.found.has_results,
+            is_strict: self.is_strict(),
         }
     }
 
@@ -360,7 +362,7 @@ impl Start<'_> {
         };
         if let FirstPhase::Compare(comparison) = phase {
             state.unproven_after = unproven_after(applied, !matches!(self.found.loss, SnapshotLoss::Nothing));
-            state.unproven_before = comparison.unproven_before();
+            state.unproven_before = comparison.last;
         }
         state
     }
@@ -394,8 +396,7 @@ impl Start<'_> {
     fn results_kept_through(&self, phase: &FirstPhase) -> Option<LogIndex> {
         let compares = matches!(phase, FirstPhase::Compare(_));
         let has_inherited_log = self.follows_other_build() && self.rules.replays_through.index > FIRST_ENTRY;
-        let members_must_agree = self.rules.is_strict || compares;
-        if !has_inherited_log || !members_must_agree {
+        if !has_inherited_log {
             return None;
         }
         if self.record.diverged.is_some() {

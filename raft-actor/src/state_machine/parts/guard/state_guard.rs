@@ -4,6 +4,7 @@ use raft_actor_core::{LogIndex, LogPosition, NodeId, Term};
 
 use super::at_stop::{SaveAtStop, freeze_state};
 use super::checks::Checks;
+use super::command_digests::CommandDigests;
 use super::first_state::FirstStateStep;
 use super::inherited_log::{ForeignCommands, refuse_foreign_command};
 use super::lost_fields::LossWatch;
@@ -30,6 +31,7 @@ pub(crate) struct StateGuard {
     at_start: StateAtStart,
     record: Record,
     checks: Checks,
+    commands: CommandDigests,
     losses: LossWatch,
     skipped: SkippedFields,
     foreign_commands: ForeignCommands,
@@ -50,7 +52,8 @@ impl StateGuard {
         losses.on_start(&start.phase);
         Box::new(Self {
             at_start: start.state,
-            checks: Checks::new(&setup, &record, start.applied),
+            checks: Checks::new(start.applied),
+            commands: CommandDigests::new(&setup, start.applied),
             replay: ReplayCheck::new(&start.phase, &setup, &record, start.applied),
             skipped: SkippedFields::default(),
             repair: RepairGate::default(),
@@ -140,14 +143,15 @@ impl StateGuard {
         self.skipped.warn_once(names, from, through, record);
     }
 
-    /// See [`Checks::trace_command`].
-    pub(crate) fn trace_command(&mut self, machine: &mut dyn Guarded, command: &[u8]) -> Result<(), MachineError> {
-        self.checks.trace_command(&self.setup, machine, command)
+    /// See [`CommandDigests::compare`].
+    pub(crate) fn compare_command(&mut self, machine: &mut dyn Guarded, command: &[u8]) -> Result<(), MachineError> {
+        self.commands.compare(&self.setup, machine, command)
     }
 
     /// See [`Checks::begin`].
     pub(super) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
         self.losses.on_check();
+        self.commands.on_check(&self.setup);
         self.checks.begin(&self.setup, machine)
     }
 
@@ -155,6 +159,11 @@ impl StateGuard {
         if !self.replay.is_running() {
             self.checks.on_verdict(&self.setup, &mut self.record, machine, index, verdict);
         }
+    }
+
+    /// See [`Record::become_strict`].
+    pub(crate) fn on_all_agreed(&mut self) {
+        self.record.become_strict();
     }
 
     /// See [`Record::store_leaders`].
@@ -191,11 +200,6 @@ impl StateGuard {
     /// See [`FirstStateStep::load`].
     pub(crate) fn load_first_state(&mut self, machine: &mut dyn Guarded, saved: &[u8]) -> std::io::Result<()> {
         self.first_state_step().load(machine, saved)
-    }
-
-    /// See [`FirstStateStep::on_kept_by_other`].
-    pub(crate) fn on_own_first_state(&mut self) {
-        self.first_state_step().on_kept_by_other();
     }
 
     fn first_state_step(&mut self) -> FirstStateStep<'_> {
@@ -236,8 +240,8 @@ impl StateGuard {
     }
 
     fn replay_step(&mut self) -> (&mut ReplayCheck, ReplayStep<'_>) {
-        let Self { replay, setup, skipped, record, losses, checks, .. } = self;
-        (replay, ReplayStep { setup, skipped, record, losses, checks })
+        let Self { replay, setup, skipped, record, losses, .. } = self;
+        (replay, ReplayStep { setup, skipped, record, losses })
     }
 
     /// Passes the entry of a repair, or returns why this member has to wait.
@@ -254,7 +258,7 @@ impl StateGuard {
 
     /// The others take this member's state at this entry.
     pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
-        self.checks.forget(&self.setup, index);
+        self.checks.forget(index);
         self.record.on_state_chosen();
     }
 
@@ -267,7 +271,8 @@ impl StateGuard {
 
     /// The state is that of another member from this entry on. So earlier checks and recorded states no longer count.
     pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
-        self.checks.forget(&self.setup, index);
+        self.checks.forget(index);
+        self.commands.on_state_replaced();
         self.replay.on_state_replaced();
         let refill = self.foreign_commands.on_reached(index);
         self.record.on_state_replaced(index, refill);
@@ -277,7 +282,7 @@ impl StateGuard {
     pub(crate) fn freeze_at_stop(&mut self, machine: &dyn Guarded) -> Option<SaveAtStop> {
         self.record.on_stop();
         // A state that has diverged is not what happened, and a replay may well give the right one.
-        if self.checks.has_diverged() || self.replay.is_running() {
+        if self.record.diverged().is_some() || self.replay.is_running() {
             return None;
         }
         freeze_state(&self.setup, &self.record, machine)

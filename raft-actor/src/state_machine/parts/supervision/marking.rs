@@ -76,7 +76,6 @@ impl Rehearsed {
             | DecodedEntry::Tick(_)
             | DecodedEntry::InitialState { .. }
             | DecodedEntry::FirstState { .. }
-            | DecodedEntry::OwnFirstState(_)
             | DecodedEntry::Check(_) => (Vec::new(), &framed[..]),
             // The format has no mark for these.
             DecodedEntry::Version { .. }

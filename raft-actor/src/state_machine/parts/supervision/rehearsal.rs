@@ -138,7 +138,7 @@ impl Rehearser {
         if has_changed {
             let source = io::Error::other(
                 "a clone of the state shares data with it, as behind an Arc<Mutex<_>>, so each command would change that twice. Let the \
-                 state own its data, or call strict() in place of supervised(). The command was not written",
+                 state own its data, or turn supervision off. The command was not written",
             );
             return Err(MachineError::Failed { action: "be supervised", source });
         }

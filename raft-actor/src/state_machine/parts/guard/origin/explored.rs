@@ -208,7 +208,7 @@ impl ExploredOrigin {
     }
 }
 
-/// How a member of a strict program goes on, whose replay of some commands has given another state than the recorded one.
+/// How a member goes on, whose replay of some commands has given another state than the recorded one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExploredReplay {
     /// It loads the state of its last stop.
@@ -227,9 +227,6 @@ impl ExploredReplay {
         let findings = Findings {
             comparison: Comparison::Differs,
             has_digest: true,
-            has_applied_no_command: false,
-            is_strict: true,
-            is_binding: true,
             is_accepted,
             is_rolled_back,
             regains_field: false,
@@ -241,8 +238,8 @@ impl ExploredReplay {
             Decision::Refuse => Self::Refuses,
             Decision::ContinueAfterRollback => Self::RollsBack,
             Decision::ContinueAsAccepted => Self::Accepts,
-            Decision::Continue | Decision::ContinueUnchecked | Decision::ContinueLeniently => {
-                unreachable!("a strict member does not pass over a proven difference")
+            Decision::Continue | Decision::ContinueUnchecked => {
+                unreachable!("a member does not pass over a proven difference")
             }
         }
     }

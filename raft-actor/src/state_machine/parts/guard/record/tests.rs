@@ -27,3 +27,12 @@ fn record_before_the_first_switch_has_its_documented_bytes() {
     assert_eq!(crate::encoding::encode_to_vec(&record).unwrap(), bytes);
     assert_eq!(crate::encoding::decode_record::<StateRecord>(bytes).unwrap(), record);
 }
+
+#[test]
+fn record_of_a_strict_member_has_its_documented_bytes() {
+    let bytes = b"\x87\xa9directory\x07\xa5build\x82\xaaexecutable\x00\xa7machine\x00\xa5marks\x90\
+        \xa7at_stop\xc0\xa8diverged\xc0\xb1keeps_first_state\xc2\xa9is_strict\xc3";
+    let record = StateRecord { directory: Some(DirectoryId(7)), is_strict: true, ..StateRecord::default() };
+    assert_eq!(crate::encoding::encode_to_vec(&record).unwrap(), bytes);
+    assert_eq!(crate::encoding::decode_record::<StateRecord>(bytes).unwrap(), record);
+}

@@ -24,7 +24,6 @@ fn loss() -> Fault {
 }
 
 const NEW_BUILD: Change = |rules, _| rules.build = Some(build(2));
-const LENIENT: Change = |rules, _| rules.is_strict = false;
 const NO_DIGEST: Change = |rules, _| rules.has_digest = false;
 const CLEAN_STOP: Change = |_, found| record(found).stop_state = Some(at(20));
 const NO_STATE_AHEAD: Change = |_, found| record(found).last_state = Some(at(10));
@@ -39,12 +38,11 @@ const DATABASE: Change = |rules, _| rules.is_in_memory = false;
 const EMPTIED: Change = |_, found| found.is_emptied = true;
 const UNCONFIRMED: Change = |_, found| record(found).origin.on_results_changed(at(15));
 
-/// Judges a strict member of build 1 after a crash, with these changes. Its snapshot ends at entry 10, its last recorded state is at
+/// Judges a member of build 1 after a crash, with these changes. Its snapshot ends at entry 10, its last recorded state is at
 /// entry 20, and its log ends at entry 30.
 fn judge(changes: &[Change]) -> GuardStart {
     let mut rules = GuardRules {
         build: Some(build(1)),
-        is_strict: true,
         replays_through: LogPosition::new(Term::new(1), at(30)),
         has_digest: true,
         is_in_memory: true,
@@ -66,13 +64,7 @@ fn assert_rows<T: PartialEq + std::fmt::Debug>(answer: fn(GuardStart) -> T, rows
 
 #[test]
 fn replay_is_compared_if_a_recorded_state_lies_ahead() {
-    let same = ComparisonPlan {
-        last: at(20),
-        is_binding: true,
-        is_rolled_back: false,
-        has_unrecorded_end: false,
-        holds_version: false,
-    };
+    let same = ComparisonPlan { last: at(20), is_rolled_back: false, has_unrecorded_end: false, holds_version: false };
     let upgrade = ComparisonPlan { has_unrecorded_end: true, holds_version: true, ..same };
     let after_upgrade: Change = |_, found| {
         let origin = Origin::default().for_another_build(build(2).executable(), build(1).executable());
@@ -82,9 +74,7 @@ fn replay_is_compared_if_a_recorded_state_lies_ahead() {
         |start| start.phase,
         &[
             (&[], FirstPhase::Compare(same)),
-            (&[LENIENT], FirstPhase::Compare(ComparisonPlan { is_binding: false, ..same })),
             (&[NEW_BUILD], FirstPhase::Compare(upgrade)),
-            (&[NEW_BUILD, LENIENT], FirstPhase::Compare(upgrade)),
             (&[NEW_BUILD, LIKELY_LOSS], FirstPhase::Compare(upgrade)),
             (&[NEW_BUILD, CLEAN_STOP], FirstPhase::Compare(ComparisonPlan { has_unrecorded_end: false, ..upgrade })),
             (&[NEW_BUILD, after_upgrade], FirstPhase::Compare(ComparisonPlan { is_rolled_back: true, ..upgrade })),
@@ -170,13 +160,12 @@ fn emptied_database_applies_no_command_of_another_build() {
 }
 
 #[test]
-fn loss_or_strict_divergence_keeps_a_member_from_serving() {
+fn loss_or_divergence_keeps_a_member_from_serving() {
     assert_rows(
         |start| Some(start.refusal?.cause),
         &[
             (&[], None),
             (&[DIVERGED], Some(FaultCause::Diverged)),
-            (&[DIVERGED, LENIENT], None),
             (&[DIVERGED, NO_DIGEST], None),
             (&[LIKELY_LOSS], None),
             (&[DIVERGED, LIKELY_LOSS, NO_STATE_AHEAD], Some(FaultCause::ReplayDiffers)),
@@ -216,7 +205,6 @@ fn node_learns_how_far_it_may_rely_on_the_state() {
         |start| start.state,
         &[
             (&[], compared),
-            (&[LENIENT], proven),
             (&[UNCONFIRMED], StateAtStart { is_unconfirmed: true, ..compared }),
             (&[NEW_BUILD], upgrade),
             (&[NEW_BUILD, CLEAN_STOP], after_stop),
@@ -227,7 +215,25 @@ fn node_learns_how_far_it_may_rely_on_the_state() {
             (&[NO_RECORD], StateAtStart { has_unchecked_replay: true, ..kept }),
             (&[NO_RECORD, |rules, _| rules.replays_through.index = FIRST_ENTRY], proven),
             (&[DATABASE], database),
-            (&[DATABASE, NEW_BUILD, LENIENT], StateAtStart { inherited_through: at(10), ..database }),
+            (&[DATABASE, NEW_BUILD], StateAtStart { inherited_through: at(10), is_from_database: true, ..kept }),
+        ],
+    );
+}
+
+#[test]
+fn only_the_record_of_a_lenient_program_lets_a_member_differ() {
+    assert_rows(
+        |start| start.record.is_strict,
+        &[
+            (&[], false),
+            (&[NEW_BUILD], false),
+            (&[|_, found| record(found).is_strict = true], true),
+            (&[|rules, _| rules.was_always_strict = true], true),
+            (&[NO_RECORD], true),
+            (&[NO_DIRECTORY], true),
+            (&[DIVERGED], true),
+            (&[IN_CHARGE], true),
+            (&[STANDBY], true),
         ],
     );
 }
