@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_actor_core::{GroupId, NodeId, Settings};
@@ -14,7 +15,6 @@ use crate::host::{
 };
 use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
-use crate::state_machine::guard::CommandComparison;
 use crate::transport::LocalNetwork;
 
 mod test_comparison;
@@ -141,7 +141,8 @@ impl LocalClusterBuilder {
     }
 
     /// Sets how long each member may spend on comparing its state after single commands, from one
-    /// [state check](Self::check_state_every) to the next. It does not compare the further commands. **Zero turns the comparison off**, as
+    /// [state check](Self::check_state_every) to the next. If that has left commands out, the cluster runs a state check at
+    /// its end, which cannot name the handler. **Zero turns the comparison off**, as
     /// a benchmark needs, or a test whose members are meant to diverge. Default: 300 ms.
     ///
     /// Each comparison takes a [digest](StateMachine::digest) of the whole state, and lets a database commit. It needs two nodes, and does
@@ -171,8 +172,8 @@ impl LocalClusterBuilder {
         mut self,
         machine: impl Fn() -> S + Send + Sync + 'static,
     ) -> Result<LocalCluster<S>, StartError> {
-        let compares = self.nodes > 1 && !self.comparison_time_max.is_zero();
-        self.member.command_comparison = compares.then(|| CommandComparison::new(self.comparison_time_max));
+        let comparison = TestComparison::new(self.comparison_time_max);
+        self.member.command_comparison = comparison.as_ref().map(|comparison| Arc::clone(comparison.commands()));
         let directory = match (self.durable, &self.data_dir) {
             (true, None) => Some(tempfile::tempdir().map_err(temp_directory_error)?),
             (true | false, Some(_)) | (false, None) => None,
@@ -186,7 +187,7 @@ impl LocalClusterBuilder {
             joined: BTreeSet::new(),
             starts: 0,
             directory,
-            comparison: self.member.command_comparison.clone().map(TestComparison),
+            comparison,
             builder: self,
         };
         for node in cluster.founders() {
@@ -393,9 +394,9 @@ impl<S: StateMachine> LocalCluster<S> {
         let id = id.into();
         self.stop(id).await;
         if self.data_dir().is_none()
-            && let Some(TestComparison(comparison)) = &self.comparison
+            && let Some(comparison) = &self.comparison
         {
-            comparison.forget_digests();
+            comparison.commands().forget_digests();
         }
         let placement = Placement::on_thread(&self.thread);
         let mut member = self.builder.member.clone();
@@ -462,7 +463,7 @@ impl<S: StateMachine> LocalCluster<S> {
 
     fn finish_comparison(&self) {
         if let Some(comparison) = &self.comparison {
-            comparison.wait_for(&Vec::from_iter(self.members.values().map(RaftHandle::admin)));
+            comparison.finish(&Vec::from_iter(self.members.values().map(RaftHandle::admin)));
         }
     }
 

@@ -221,7 +221,7 @@ fn guard_rules(
 ) -> GuardRules {
     GuardRules {
         build: executable.map(|executable| Build::new(executable, traits.type_name, machine.version)),
-        was_always_strict: config.is_supervised || config.builds.is_asked_for || traits.runs_only_library,
+        was_always_strict: config.is_supervised || machine.undoes_panics,
         accepts_replay_of: config.accepts_replay_of.clone(),
         accepts_any_replay: config.accepts_any_replay,
         replays_through: log.last,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_actor::prelude::*;
-use raft_actor::{Digest, LocalClusterBuilder};
+use raft_actor::{DesiredMembership, Digest, LocalClusterBuilder};
 use serde::{Deserialize, Serialize};
 
 use crate::support::PATIENCE;
@@ -131,4 +131,23 @@ async fn comparison_adds_no_entry_to_the_log() {
     }
     // A leader may also write a few timestamps.
     assert!(lengths.iter().all(|length| (50..60).contains(length)), "{lengths:?}");
+}
+
+#[actix_rt::test]
+async fn test_fails_even_if_the_time_for_the_comparison_has_run_out() {
+    let hurried = || builder().compare_each_command(Duration::from_nanos(1));
+    let message = failure(hurried(), [Step::Print, Step::Sell]).await.expect("it reads a clock");
+    assert!(message.contains("different states at the end of the test"), "{message}");
+    assert_eq!(failure(hurried(), [Step::Print, Step::Look]).await, None);
+}
+
+#[actix_rt::test]
+async fn cluster_that_has_grown_from_one_node_is_compared() {
+    let mut cluster = LocalCluster::<Raffle>::start(1).await.expect("starts");
+    cluster.join(2).await.expect("starts");
+    let raft = cluster.node(1).with_timeout(PATIENCE);
+    raft.change_membership(DesiredMembership::of_voters([1, 2]).address(2, "local:2")).await.expect("served");
+    raft.apply_once(Step::Sell).await.expect("served");
+    let panic = AssertUnwindSafe(cluster.shutdown()).catch_unwind().await.expect_err("it reads a clock");
+    assert!(panic.downcast_ref::<String>().is_some_and(|message| message.contains("Sell")));
 }

@@ -64,3 +64,18 @@ async fn member_that_differs_serves_until_all_have_agreed_once() {
     drop(cluster.node(3).admin().with_timeout(PATIENCE).check_state().await);
     refusal(cluster.node(2), FaultCause::Diverged).await;
 }
+
+#[actix_rt::test]
+async fn replay_that_differs_after_a_crash_halts_no_member() {
+    let stopped = lenient_group().await;
+    let (cluster, flaws) = start_with_flaws(stopped.builder().check_state_every(Default::default()), [0; 3]).await;
+    sums(&cluster).await;
+    flaws[0].store(1, Ordering::Relaxed);
+    cluster.node(2).with_timeout(PATIENCE).apply_once(100).await.expect("served");
+    sums(&cluster).await;
+    let crashed = stopped.crash(cluster).await;
+
+    // The replay of the first payments now differs from the state that all members have recorded.
+    let (cluster, _) = start_with_flaws(crashed.builder(), [1, 2, 3]).await;
+    assert_eq!(sums(&cluster).await, [(1_111, true), (1_122, true), (1_133, true)]);
+}

@@ -1,9 +1,10 @@
 //! A whole cluster of entities in one process.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::internal::{CommandComparison, TestComparison, compare_each_command};
+use raft_actor::internal::{TestComparison, compare_each_command};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{NodeId, RaftHost, Settings};
 use tempfile::TempDir;
@@ -35,24 +36,20 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
     /// # Errors
     /// If the options are invalid, or a host cannot start.
     pub async fn start(hosts: u64, options: EntityOptions) -> Result<Self, AdminError> {
-        let comparison = TestComparison(CommandComparison::new(TestComparison::TIME_MAX));
-        Self::start_with(hosts, options, Some(comparison)).await
+        Self::start_comparing_for(hosts, options, TestComparison::TIME_MAX).await
     }
 
-    /// Like [`start`](Self::start), but the hosts do not compare their states after each command. That is for a benchmark, or for a test
-    /// whose members are meant to diverge.
+    /// Like [`start`](Self::start), with another [time for the comparison](raft_actor::LocalClusterBuilder::compare_each_command) of
+    /// single commands. Zero turns it off.
     ///
     /// # Errors
     /// If the options are invalid, or a host cannot start.
-    pub async fn start_without_comparison(hosts: u64, options: EntityOptions) -> Result<Self, AdminError> {
-        Self::start_with(hosts, options, None).await
-    }
-
-    async fn start_with(
+    pub async fn start_comparing_for(
         hosts: u64,
         options: EntityOptions,
-        comparison: Option<TestComparison>,
+        time_max: Duration,
     ) -> Result<Self, AdminError> {
+        let comparison = TestComparison::new(time_max);
         let data = tempfile::tempdir()?;
         let network = LocalNetwork::default();
         let mut cluster = Self { hosts: BTreeMap::new(), founders: hosts, options, network, data, comparison };
@@ -131,7 +128,7 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
             .found_if_empty();
         let builder = if id.get() > self.founders { builder.join() } else { builder };
         let builder = match &self.comparison {
-            Some(TestComparison(comparison)) => compare_each_command(builder, comparison),
+            Some(comparison) => compare_each_command(builder, comparison.commands()),
             None => builder,
         };
         self.hosts.insert(id, EntityHost::start(builder, self.options.clone()).await?);
@@ -148,7 +145,7 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
 
     fn finish_comparison(&self) {
         if let Some(comparison) = &self.comparison {
-            comparison.wait_for(&Vec::from_iter(self.hosts.values().flat_map(|host| host.admin().host().admins())));
+            comparison.finish(&Vec::from_iter(self.hosts.values().flat_map(|host| host.admin().host().admins())));
         }
     }
 

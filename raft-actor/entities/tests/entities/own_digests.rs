@@ -2,6 +2,7 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_actor::Digest;
@@ -57,7 +58,7 @@ async fn agree(cluster: &LocalEntityCluster<House>) -> Outcome<bool> {
 
 #[actix_rt::test]
 async fn check_compares_only_the_digest_of_an_entity() -> Outcome {
-    let cluster = LocalEntityCluster::<House>::start_without_comparison(3, EntityOptions::new(1)).await?;
+    let cluster = LocalEntityCluster::<House>::start_comparing_for(3, EntityOptions::new(1), Duration::ZERO).await?;
     let house = cluster.node(1).with_timeout(PATIENCE);
     house.door("front").visit().await?;
     assert!(agree(&cluster).await?);
@@ -76,5 +77,19 @@ async fn test_fails_with_the_handler_that_is_not_deterministic() -> Outcome {
     let panic = AssertUnwindSafe(cluster.shutdown()).catch_unwind().await.expect_err("the members differ");
     let message = panic.downcast_ref::<String>().ok_or("it is a text")?;
     assert!(message.contains("guess") && message.contains("back") && !message.contains("front"), "{message}");
+    Ok(())
+}
+
+#[actix_rt::test]
+async fn message_has_the_last_call_of_a_batch() -> Outcome {
+    let cluster = LocalEntityCluster::<House>::start_comparing_for(3, EntityOptions::new(1), PATIENCE).await?;
+    let house = cluster.node(1).with_timeout(PATIENCE);
+    let visits = futures_util::future::try_join_all(
+        (0..100).map(async |number| house.door(format!("door {number}")).visit().await),
+    );
+    futures_util::future::try_join(visits, async { house.door("back").guess().await }).await?;
+    let panic = AssertUnwindSafe(cluster.shutdown()).catch_unwind().await.expect_err("the members differ");
+    let message = panic.downcast_ref::<String>().ok_or("it is a text")?;
+    assert!(message.contains("guess"), "{message}");
     Ok(())
 }

@@ -25,6 +25,28 @@ enum Content {
 /// The state at one moment, which another thread hashes while later commands are applied. A state machine returns it from
 /// [`StateMachine::digest`].
 ///
+/// ```
+/// use raft_actor::{Digest, prelude::*};
+///
+/// #[replicated]
+/// #[derive(Default)]
+/// struct Door {
+///     visits: u64,
+///     shown_time: String,
+/// }
+///
+/// #[handlers]
+/// impl Door {
+/// #   fn visit(&mut self) { self.visits += 1 }
+///     #[state_machine]
+///     fn digest(&self) -> Option<Digest> {
+///         // The members may differ in `shown_time`, so no decision may depend on it.
+///         Some(Digest::of(Self { shown_time: String::new(), ..self.clone() }))
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
 /// If your code saves a `HashMap` through a `Vec`, equal states have different digests. The members notice that by loading a copy
 /// of the state several times. They then warn, and compare the values without the order of any list. Sort such a list to get the
 /// full check back. Only lists get this treatment: if the order of a `HashMap` shows in a text or in [`of_bytes`](Self::of_bytes),

@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 
+use crate::encoding::StateHash;
 use crate::state_machine::api::backlog::Backlog;
 use crate::state_machine::api::digest::Digest;
 use crate::state_machine::api::machine::StateMachine;
@@ -63,4 +64,10 @@ impl<S: StateMachine> AnyState for S {
             Ok(None) | Err(_) => self.compared_digest(),
         }
     }
+}
+
+/// Returns whether the `compared` hash of a state covers all its fields. Otherwise it cannot show that none is lost.
+pub(super) fn covers_all(state: &dyn AnyState, compared: &StateHash) -> bool {
+    let Ok(all) = state.digest_of_all().compute(&|| true) else { return false };
+    all.whole == compared.whole
 }

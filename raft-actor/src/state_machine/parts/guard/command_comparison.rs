@@ -32,6 +32,8 @@ pub(crate) struct ComparedCommands {
 struct Compared {
     digests: BTreeMap<LogPosition, CommandDigest>,
     difference: Option<Difference>,
+    /// Whether a member has left a command out, usually for lack of time.
+    has_gap: bool,
 }
 
 /// The digest of a member's state after a command.
@@ -78,8 +80,13 @@ impl CommandComparison {
     /// Returns the last command of this group for which a member has left its digest, unless the group has differed.
     pub(crate) fn awaited_command(&self, group: GroupId) -> Option<LogIndex> {
         let compared = Arc::clone(lock(&self.groups).get(&group)?);
-        let Compared { digests, difference: None } = &*lock(&compared.shared) else { return None };
+        let Compared { digests, difference: None, .. } = &*lock(&compared.shared) else { return None };
         digests.last_key_value().map(|(position, _)| position.index)
+    }
+
+    /// Returns whether a member of this group has left a command out.
+    pub(crate) fn has_gap(&self, group: GroupId) -> bool {
+        lock(&self.groups).get(&group).is_some_and(|group| lock(&group.shared).has_gap)
     }
 
     /// A member has lost its log. If all do, they found their groups again, and use the same positions for other commands.
@@ -97,6 +104,10 @@ impl fmt::Debug for CommandComparison {
 impl ComparedCommands {
     pub(super) fn has_differed(&self) -> bool {
         lock(&self.shared).difference.is_some()
+    }
+
+    pub(super) fn note_gap(&self) {
+        lock(&self.shared).has_gap = true;
     }
 
     /// Returns the digest that another member has taken after the command at this position. If there is none, keeps `own` for the others.
@@ -134,9 +145,9 @@ impl ComparedCommands {
         let shared = lock(&self.shared);
         let Difference { index, nodes: [one, other], command, is_cause } = shared.difference.as_ref()?;
         let cause = if *is_cause {
-            "Their states were equal before, so the handler of this command is not deterministic"
+            "Their states were equal before, so this command has run a handler that is not deterministic"
         } else {
-            "The command before it was not compared, so the handler of this command or of an earlier one is not deterministic"
+            "The command before it was not compared, so this command or an earlier one has run a handler that is not deterministic"
         };
         Some(format!(
             "the nodes {one} and {other} have different states after the command {command} (entry {index} of group {}). {cause}. It may read \

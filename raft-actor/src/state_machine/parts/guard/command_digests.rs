@@ -12,8 +12,8 @@ use super::unstable_digest::StabilityTest;
 use crate::encoding::StateHash;
 use crate::state_machine::api::on_disk::MachineError;
 
-/// Maximum number of characters of a command that a message shows.
-const SHOWN_CHARS_MAX: usize = 500;
+/// Maximum number of bytes of a command that a message shows. A command of entities has up to 255 calls, and any of them may be the cause.
+const SHOWN_BYTES_MAX: usize = 32 << 10;
 
 pub(super) struct CommandDigests {
     /// How long the digests may still take before the next state check.
@@ -48,7 +48,12 @@ impl CommandDigests {
         let position = machine.covered().position;
         // A replay has a check of its own.
         let is_replayed = position.index <= setup.rules.replays_through.index;
-        if is_replayed || self.time_left.is_zero() || compared.has_differed() {
+        let is_alone = machine.covered().configuration.members().len() < 2;
+        if is_replayed || is_alone || compared.has_differed() {
+            return Ok(());
+        }
+        if self.time_left.is_zero() {
+            compared.note_gap();
             return Ok(());
         }
 
@@ -66,17 +71,24 @@ impl CommandDigests {
                 let is_first = compared.report(Difference {
                     index: position.index,
                     nodes: [other.node.min(node), other.node.max(node)],
-                    command: show_command(command).chars().take(SHOWN_CHARS_MAX).collect(),
+                    command: shortened(show_command(command)),
                     is_cause: follows_compared && other.follows_compared,
                 });
                 if is_first && let Some(description) = compared.describe_difference() {
                     crate::log::error!("{description}");
                 }
             }
+        } else {
+            compared.note_gap();
         }
         self.time_left = deadline.since(clock.now().min(deadline));
         Ok(())
     }
+}
+
+fn shortened(command: String) -> String {
+    let end = command.floor_char_boundary(SHOWN_BYTES_MAX);
+    if end < command.len() { format!("{} (and so on)", &command[..end]) } else { command }
 }
 
 fn time_max(setup: &GuardSetup) -> Duration {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use raft_actor_core::LogIndex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::any_state::AnyState;
+use super::any_state::{AnyState, covers_all};
 use super::development::advise_on_loss_after_edit;
 use super::loss_decision::{has_lost_values, is_loss, misleads_new_members};
 use super::machine::Guarded;
@@ -357,12 +357,6 @@ fn compare_at_snapshot(
     let compared = state.compared_digest().compute(&|| true).ok()?;
     let covers_all = compared.whole == hash.whole;
     if covers_all { has_lost_values(dropped, &compared, &recorded.hash) } else { None }
-}
-
-/// Returns whether the `compared` hash of a state covers all its fields. Otherwise it cannot show that none is lost.
-fn covers_all(state: &dyn AnyState, compared: &StateHash) -> bool {
-    let Ok(all) = state.digest_of_all().compute(&|| true) else { return false };
-    all.whole == compared.whole
 }
 
 fn name_fields(fields: &BTreeSet<String>) -> String {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use raft_actor_core::LogIndex;
 
+use super::any_state::covers_all;
 use super::at_stop::{AdoptedState, ReturnToStop, StopStateOutcome};
 use super::comparison::Reference;
 use super::development::{accept_after_edit, warn_of_edit};
@@ -298,6 +299,7 @@ impl ReplayStep<'_> {
         let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
+            may_differ: !self.record.is_strict() && !self.record.follows_other_build(),
             is_accepted: is_replay_accepted(self.setup, self.record),
             is_rolled_back: replay.plan.is_rolled_back,
             regains_field: self.regained_field(replay).is_some(),
@@ -343,8 +345,10 @@ impl ReplayStep<'_> {
         let entries = replay.wrong;
         match decision {
             Decision::Continue => {
+                // A new digest changes the fields of the hash too.
                 if let Some(replayed) = replayed
                     && replay.last.suggests_rename_in(replayed)
+                    && covers_all(machine.state(), replayed)
                 {
                     warn_of_rename(index);
                 }
@@ -362,6 +366,11 @@ impl ReplayStep<'_> {
             Decision::ContinueAsAccepted if self.setup.rules.accepts_any_replay => warn_of_edit(entries, problem),
             Decision::ContinueAsAccepted => crate::log::warn!(
                 "the replay of {entries} gives another state than before, and this node continues with it, as it was told to"
+            ),
+            Decision::ContinueLeniently => crate::log::warn!(
+                "the replay of {entries} gives another state than before, so apply is not deterministic. This node continues only because \
+                the members have never all agreed since the upgrade. Leave values that may differ out of a digest; see \
+                docs/guide/STATE_MACHINES.md#digests"
             ),
         }
         Ok(())

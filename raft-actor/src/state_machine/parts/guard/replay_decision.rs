@@ -28,6 +28,8 @@ pub(super) struct Findings {
     pub(super) comparison: Comparison,
     /// Whether the replayed state has a digest. Without one, the comparison is unknown.
     pub(super) has_digest: bool,
+    /// Whether the same build has recorded the state, in a group that was lenient and whose members have not all agreed since.
+    pub(super) may_differ: bool,
     /// Whether the operator has given up the earlier results.
     pub(super) is_accepted: bool,
     /// Whether the member has returned to the build that has answered the commands. The recorded state is then one that no client was
@@ -49,6 +51,8 @@ pub(super) enum Decision {
     ContinueAfterRollback,
     /// Continue with a warning, because the operator has accepted the difference.
     ContinueAsAccepted,
+    /// Continue with a warning, because the program may store what differs from run to run.
+    ContinueLeniently,
 }
 
 impl Findings {
@@ -74,6 +78,7 @@ pub(super) fn decide(findings: Findings) -> Decision {
         Comparison::Same => Decision::Continue,
         Comparison::Differs if findings.is_rolled_back => Decision::ContinueAfterRollback,
         Comparison::Differs if findings.is_accepted => Decision::ContinueAsAccepted,
+        Comparison::Differs if findings.may_differ => Decision::ContinueLeniently,
         Comparison::Differs => Decision::Refuse,
         // A false alarm is worse than the fault, so only a proven difference stops a member.
         Comparison::Unknown => Decision::ContinueUnchecked,
@@ -88,6 +93,7 @@ mod tests {
     const DIFFERS: Findings = Findings {
         comparison: Comparison::Differs,
         has_digest: true,
+        may_differ: false,
         is_accepted: false,
         is_rolled_back: false,
         regains_field: false,
@@ -117,6 +123,11 @@ mod tests {
     #[test]
     fn accepted_difference_continues() {
         assert_eq!(judge(Findings { is_accepted: true, ..DIFFERS }), (false, Decision::ContinueAsAccepted));
+    }
+
+    #[test]
+    fn lenient_member_prefers_the_state_of_its_stop_but_does_not_halt() {
+        assert_eq!(judge(Findings { may_differ: true, ..DIFFERS }), (true, Decision::ContinueLeniently));
     }
 
     #[test]

@@ -227,6 +227,7 @@ impl ExploredReplay {
         let findings = Findings {
             comparison: Comparison::Differs,
             has_digest: true,
+            may_differ: false,
             is_accepted,
             is_rolled_back,
             regains_field: false,
@@ -238,7 +239,7 @@ impl ExploredReplay {
             Decision::Refuse => Self::Refuses,
             Decision::ContinueAfterRollback => Self::RollsBack,
             Decision::ContinueAsAccepted => Self::Accepts,
-            Decision::Continue | Decision::ContinueUnchecked => {
+            Decision::Continue | Decision::ContinueUnchecked | Decision::ContinueLeniently => {
                 unreachable!("a member does not pass over a proven difference")
             }
         }
