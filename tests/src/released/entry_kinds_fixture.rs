@@ -4,7 +4,7 @@
 //! | group | entries |
 //! |---|---|
 //! | 1 | a history id, a first state, ordered calls, keys with lifetimes, calls that have failed, a dropped timer, and a state check |
-//! | 2 | a member's notice that it keeps its own first state |
+//! | 2 | a first state. A release with a lenient mode has then started with another one, and has written a notice that it keeps that |
 //! | 3 | a purge and a repair, which no snapshot has replaced |
 //!
 //! Times, ids and the names of sessions differ from run to run. So a file beside the data has what the writing build has answered.
@@ -196,12 +196,6 @@ async fn write_badge(disks: &Disks) {
     let badge = host.create_group(BADGE, Badge(1), options()).await.expect("it is new");
     badge.with_timeout(WAIT_MAX).write(()).await.expect("it is answered");
     kill(host, disks).await;
-
-    let host = start_writer(disks).await;
-    let badge = host.open_group(BADGE, Badge(2), options()).await.expect("it opens");
-    assert_eq!(badge.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 2);
-    await_entry(disks, BADGE, "the member writes its notice", |entry| entry.ends_with(b"\0own")).await;
-    kill(host, disks).await;
 }
 
 async fn write_diary(diary: &RaftHandle<Diary>) {
@@ -303,8 +297,9 @@ pub async fn continue_entry_kinds(disks: &Disks) {
     check_keys(&diary, &lines).await;
     diary.note(BLOT.into()).await.expect("this build is corrected");
 
+    let keeps_own = commands(&disks[&1], BADGE).iter().any(|entry| entry.ends_with(b"\0own"));
     let badge = host.open_group(BADGE, Badge(3), options()).await.expect("it opens");
-    assert_eq!(badge.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), 3, "it keeps its own first state");
+    assert_eq!(badge.with_timeout(WAIT_MAX).read(()).await.expect("it is answered"), if keeps_own { 3 } else { 1 });
     check_tally(&host).await;
     host.shutdown().await;
 }

@@ -10,17 +10,17 @@ const GUARD: &str = "raft-actor/src/state_machine/parts/guard";
 const MODULE: &str = "crate::state_machine::parts::guard";
 
 const DECISIONS: &str = "loss_decision origin recorded replay_decision replay_refusal rules start_decision";
-const TOOLS: &str =
-    "any_state development job_keys machine messages nested_actors recent_digests setup survey unstable_digest";
+const TOOLS: &str = "any_state command_comparison development job_keys machine messages nested_actors recent_digests setup survey \
+    unstable_digest";
 const RECORD: &str = "record record_writer";
-const PARTS: &str = "checks comparison inherited_log lost_fields repair skipped_fields";
+const PARTS: &str = "checks command_digests comparison inherited_log lost_fields repair skipped_fields";
 const STORED_STATES: &str = "at_stop first_state";
 /// From the bottom to the top.
 const LAYERS: [&str; 8] = [DECISIONS, TOOLS, RECORD, PARTS, STORED_STATES, "replay", "state_guard", "link"];
 
 /// The types whose fields change while a member runs.
 const OWNERS: &str = "StateGuard GuardLink Record RecordFile StopRecord StateRecord InheritedLog RecordWriter Checks LossWatch \
-    SkippedFields ForeignCommands RepairGate ReplayCheck ReplayProgress RecentDigests";
+    SkippedFields ForeignCommands RepairGate ReplayCheck ReplayProgress RecentDigests CommandDigests";
 
 /// Returns the file of the guard that a module belongs to. That is empty for `mod.rs`.
 fn file_of(module: &str) -> Option<String> {

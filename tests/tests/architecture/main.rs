@@ -146,6 +146,7 @@ const THREAD_LOCAL_FILES: [&str; 18] = [
     "raft-actor/src/state_machine/parts/supervision/panic_log.rs",
     "raft-actor/src/state_machine/parts/supervision/silence.rs",
     "raft-actor/src/encoding/skipped.rs",
+    "raft-actor/src/encoding/state_hash/value_to_hash.rs",
     "raft-actor/src/encoding/unwritten.rs",
     "raft-actor/src/encoding/unwritten/probes.rs",
     "raft-actor/src/state_machine/parts/apply_span.rs",

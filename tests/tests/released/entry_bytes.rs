@@ -95,11 +95,12 @@ fn remove_added_hashes(entry: &mut Vec<u8>) {
 }
 
 /// Returns the entries of the scenario's groups as text, without their variable parts. Timestamps are left out, because
-/// the speed of a run decides whether it has any.
+/// the speed of a run decides whether it has any. So is the notice of an own first state, which only lenient programs wrote.
 fn entries(disks: &Disks) -> BTreeSet<String> {
+    let is_compared = |command: &[u8]| !command.ends_with(b"\0clock") && !command.ends_with(b"\0own");
     let mut entries = BTreeSet::new();
     for group in GROUPS {
-        for command in commands(&disks[&1], group).iter().filter(|command| !command.ends_with(b"\0clock")) {
+        for command in commands(&disks[&1], group).iter().filter(|command| is_compared(command)) {
             let mut entry = command.to_vec();
             blank_variable_parts(&mut entry);
             remove_added_hashes(&mut entry);

@@ -126,8 +126,8 @@ pub(super) struct Record {
 impl Record {
     /// Makes the changes that the start of a member has decided on.
     pub(super) fn begin(file: Option<RecordFile>, setup: &GuardSetup, start: &GuardStart) -> Self {
-        let (content, file) = match file {
-            Some(RecordFile { found, file }) => (found, Some(file)),
+        let (content, file) = match file.map(RecordFile::into_parts) {
+            Some((found, file)) => (found, Some(file)),
             None => (StateRecord::default(), None),
         };
         let plan = start.record;

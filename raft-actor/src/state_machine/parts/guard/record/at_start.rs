@@ -15,8 +15,8 @@ use crate::state_machine::parts::guard::start_decision::FoundRecord;
 
 /// The record of a member that is about to start.
 pub(crate) struct RecordFile {
-    pub(super) found: StateRecord,
-    pub(super) file: WriterOwner<StateRecord>,
+    found: StateRecord,
+    file: WriterOwner<StateRecord>,
 }
 
 impl RecordFile {
@@ -31,6 +31,11 @@ impl RecordFile {
             files.remove_stop_state();
         }
         Ok(Self { found, file: WriterOwner::new(files, warn_of_failed_store) })
+    }
+
+    /// Gives the record and its file to the running member.
+    pub(super) fn into_parts(self) -> (StateRecord, WriterOwner<StateRecord>) {
+        (self.found, self.file)
     }
 
     /// Warns of the edits of nested actors that have no effect.
