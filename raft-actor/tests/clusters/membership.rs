@@ -215,6 +215,8 @@ async fn removed_node_keeps_running_and_reports_removal() {
     let leader = cluster.leader().await.status().node_id;
     let removed = cluster.ids().into_iter().find(|id| *id != leader).expect("there are three");
     let others: Vec<u64> = (1..=3).filter(|id| *id != removed.get()).collect();
+    // A node that is removed before it has applied an entry of its leader knows no state, and refuses local reads.
+    cluster.node(removed).with_timeout(LONG_TIMEOUT).read(()).await.expect("a majority runs");
     // A node can also be asked to remove itself.
     change_members(cluster.node(removed), membership(&others, &[])).await.expect("a majority runs");
     let status = wait_for_membership(cluster.node(removed), &others, &[]).await;
