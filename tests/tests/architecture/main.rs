@@ -135,7 +135,7 @@ fn modules_use_only_lower_modules() {
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A model of the
 /// explorer remembers the results of a pure function, and a migration the feeds that it has read. A leader names its executable to the
 /// decoder while it checks commands.
-const THREAD_LOCAL_FILES: [&str; 18] = [
+const THREAD_LOCAL_FILES: [&str; 19] = [
     "raft-actor/src/host_build.rs",
     "raft-actor/src/state_machine/api/dropped_feeds.rs",
     "raft-actor/explorer/src/models/surviving_state/operator.rs",
