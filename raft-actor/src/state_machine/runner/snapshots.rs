@@ -187,6 +187,10 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         self.service = ServiceState::Serving;
         self.guard.on_state_replaced(position.index);
+        if self.state.sessions.shared().lock().is_unused() {
+            // No command has led to this state, so it repeats no mistake of its source, and counts in a check like the member's own.
+            self.guard.with(|guard| guard.on_state_chosen(position.index));
+        }
         self.follow_charge_of_snapshot(None);
         self.waiters.state_replaced();
         self.publish_state();

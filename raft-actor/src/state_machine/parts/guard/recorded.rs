@@ -12,7 +12,7 @@ const STATES_MAX: usize = 8;
 
 /// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct RecordedState {
+pub(crate) struct RecordedState {
     pub(super) position: LogPosition,
     pub(super) hash: StateHash,
 }
@@ -39,7 +39,7 @@ pub(super) fn add_state(states: &mut Vec<RecordedState>, state: RecordedState) {
 
 /// What a build that has served has made of a snapshot that another build may have written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct LoadedSnapshot {
+pub(crate) struct LoadedSnapshot {
     pub(super) id: SnapshotId,
     pub(super) build: Build,
     pub(super) hash: Option<StateHash>,

@@ -62,26 +62,22 @@ impl RecordFile {
         }
     }
 
-    pub(in crate::state_machine::parts::guard) fn build(&self) -> Build {
+    pub(crate) fn build(&self) -> Build {
         self.found.build
     }
 
-    pub(in crate::state_machine::parts::guard) fn states(&self) -> &[RecordedState] {
+    pub(crate) fn states(&self) -> &[RecordedState] {
         &self.found.states
     }
 
     /// Returns what an earlier run has made of this snapshot.
-    pub(in crate::state_machine::parts::guard) fn loaded(&self, id: SnapshotId) -> Option<&LoadedSnapshot> {
+    pub(crate) fn loaded(&self, id: SnapshotId) -> Option<&LoadedSnapshot> {
         let loaded = self.found.loaded.as_ref()?;
         if loaded.id == id { Some(loaded) } else { None }
     }
 
     /// This build has loaded the newest snapshot, and may serve from it. Until a replay is checked, the file stays as it is.
-    pub(in crate::state_machine::parts::guard) fn on_snapshot_loaded(
-        &mut self,
-        snapshot: LoadedSnapshot,
-        has_state_ahead: bool,
-    ) {
+    pub(crate) fn on_snapshot_loaded(&mut self, snapshot: LoadedSnapshot, has_state_ahead: bool) {
         self.found.loaded = Some(snapshot);
         if !has_state_ahead {
             self.file.writer().store(&self.found);
