@@ -126,11 +126,7 @@ impl PeerExecutables {
 
     /// Returns the executable of a host, if it is known to differ from this one's.
     pub(crate) fn other_than_own(&self, host: NodeId) -> Option<Executable> {
-        self.unless_own(self.others.get(&host)?)
-    }
-
-    /// Returns this executable, if it is known to differ from this host's.
-    pub(crate) fn unless_own(&self, executable: Executable) -> Option<Executable> {
+        let executable = self.others.get(&host)?;
         (executable != self.own?).then_some(executable)
     }
 

@@ -211,6 +211,7 @@ mod test_counter;
 mod tests;
 mod text_files;
 pub mod transport;
+mod verdict;
 #[cfg(feature = "actix-web")]
 #[allow(clippy::disallowed_methods, reason = "HTTP clients have a time of their own")]
 pub mod web;

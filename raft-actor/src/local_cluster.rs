@@ -203,7 +203,10 @@ fn compare_states(members: Vec<RaftAdmin>) -> impl Future<Output = ()> + Send {
         let first = members.first().expect("a node of the cluster runs");
         // A member that replays its log would miss the check.
         for member in members.iter().filter(|member| member.status().members().contains(&member.status().node_id)) {
-            member.with_timeout(CHECK_TIMEOUT).read_barrier().await.unwrap_or_else(|error| panic!("{error}"));
+            member.with_timeout(CHECK_TIMEOUT).read_barrier().await.unwrap_or_else(|error| match error {
+                crate::handle::ReadError::CannotApply { reason, .. } => panic!("{reason}"),
+                error => panic!("{error}"),
+            });
         }
         let check = first.with_timeout(CHECK_TIMEOUT).check_state().await.unwrap_or_else(|error| panic!("{error}"));
         assert!(check.diverged.is_empty(), "{}", check.advice.unwrap_or_default());

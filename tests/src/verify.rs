@@ -115,7 +115,6 @@ fn to_json(scope: &Scope, report: &Report, took: Duration) -> Value {
         "scope": scope.name, "states": report.states, "complete": is_complete(scope, report),
         "seconds": took.as_secs_f64(), "violation": violation, "depth": report.depth,
         "memory_bytes": report.memory_bytes, "missing_witnesses": scope.missing_witnesses(report),
-        "exceptions": report.exceptions,
     })
 }
 
@@ -130,9 +129,6 @@ fn print_report(scope: &Scope, report: &Report, took: Duration, out: &mut dyn Wr
     let states = HumanCount(report.states).to_string();
     let seconds = took.as_secs_f64();
     writeln!(out, "{:26}{states:>12} states {seconds:6.1} s  {verdict}", scope.name)?;
-    for (exception, steps) in &report.exceptions {
-        writeln!(out, "{:26}{:>12} steps are a known exception: {exception}", "", HumanCount(*steps).to_string())?;
-    }
     let Some(found) = &report.counterexample else { return Ok(()) };
     writeln!(out, "\n# {}\n{}\n", found.violation, found.story.join("\n"))?;
     if !found.is_confirmed {

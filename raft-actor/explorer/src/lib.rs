@@ -9,7 +9,7 @@
 //! | real cores with their disks and network | `cluster` |
 //! | nodes with two disks, and group ids with two foundings | `models::identities` |
 //! | the switch from one build to the next | `models::builds` |
-//! | which state survives a divergence | `models::surviving_state` |
+//! | which state serves after a check | `models::verdicts` |
 //! | the specification alone, and the rules around the core | `models` |
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -6,7 +6,7 @@ pub(crate) mod foundings;
 pub(crate) mod identities;
 pub(crate) mod log_time;
 pub(crate) mod specification;
-pub(crate) mod surviving_state;
+pub(crate) mod verdicts;
 
 use std::fmt::Debug;
 

@@ -2,7 +2,7 @@
 
 mod builds;
 mod identities;
-mod surviving_state;
+mod verdicts;
 
 use raft_actor_core::{DiskInput, DiskSpace, Input, MachineInput, SnapshotInput};
 
@@ -17,7 +17,7 @@ use crate::models::foundings::Foundings;
 use crate::models::identities::{Identities, IdentityBounds};
 use crate::models::log_time::{LogTime, LogTimeBounds};
 use crate::models::specification::{Specification, SpecificationBounds};
-use crate::models::surviving_state::{SurvivalBounds, SurvivingState};
+use crate::models::verdicts::{VerdictBounds, Verdicts};
 use crate::search::{self, Report, SearchOptions};
 
 /// One exhaustive search.
@@ -54,7 +54,7 @@ enum Subject {
     LogTime(LogTimeBounds),
     Identities(IdentityBounds),
     Builds(BuildBounds),
-    SurvivingState(SurvivalBounds),
+    Verdicts(VerdictBounds),
     Foundings { wipes: u8 },
     AutomaticMembership { seconds: u8, faults: u8 },
 }
@@ -68,7 +68,7 @@ impl Scope {
             Subject::LogTime(bounds) => models::explore(LogTime::new(bounds), options),
             Subject::Identities(bounds) => search::explore(&Identities::new(bounds), options),
             Subject::Builds(bounds) => models::explore(Builds::new(bounds), options),
-            Subject::SurvivingState(bounds) => models::explore(SurvivingState::new(bounds), options),
+            Subject::Verdicts(bounds) => models::explore(Verdicts::new(bounds), options),
             Subject::Foundings { wipes } => models::explore(Foundings::new(wipes), options),
             Subject::AutomaticMembership { seconds, faults } => {
                 models::explore(AutomaticMembership::new(seconds, faults), options)
@@ -106,7 +106,7 @@ const READS: &str = "a read is answered";
 
 /// Returns all scopes.
 pub fn scopes() -> Vec<Scope> {
-    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES, identities::SCOPES, builds::SCOPES, surviving_state::SCOPES]
+    [SPECIFICATION_SCOPES, CORE_SCOPES, SURROUNDING_SCOPES, identities::SCOPES, builds::SCOPES, verdicts::SCOPES]
         .concat()
 }
 

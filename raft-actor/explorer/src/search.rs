@@ -2,7 +2,7 @@
 
 mod visited;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, RwLock};
@@ -106,7 +106,6 @@ pub struct Counterexample {
 #[derive(Default)]
 pub(crate) struct Witnesses {
     seen: RwLock<BTreeSet<&'static str>>,
-    exceptions: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl Witnesses {
@@ -114,16 +113,6 @@ impl Witnesses {
         if !self.seen.read().expect("no thread has panicked").contains(witness) {
             self.seen.write().expect("no thread has panicked").insert(witness);
         }
-    }
-
-    /// Counts a step that breaks a rule in a known way. That is a witness too, so a scope can demand that it occurs.
-    pub(crate) fn count_exception(&self, exception: &'static str) {
-        self.add(exception);
-        *self.exceptions.lock().expect("no thread has panicked").entry(exception).or_default() += 1;
-    }
-
-    pub(crate) fn exceptions(&self) -> BTreeMap<&'static str, u64> {
-        self.exceptions.lock().expect("no thread has panicked").clone()
     }
 }
 
@@ -164,8 +153,6 @@ pub struct Report {
     pub memory_bytes: usize,
     /// The notable things that have happened.
     pub witnesses: BTreeSet<&'static str>,
-    /// For each known exception to a rule, the number of steps that fall under it.
-    pub exceptions: BTreeMap<&'static str, u64>,
     /// A shortest run that breaks a rule, if there is one.
     pub counterexample: Option<Counterexample>,
 }
@@ -226,7 +213,6 @@ pub(crate) fn explore<M: Model>(model: &M, options: SearchOptions<'_>) -> Report
         is_exhausted: !must_stop.into_inner(),
         memory_bytes: memory_bytes.into_inner(),
         witnesses: model.witnesses().seen.read().expect("no thread has panicked").clone(),
-        exceptions: model.witnesses().exceptions(),
         counterexample,
     }
 }

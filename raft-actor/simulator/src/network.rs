@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::transport::{
-    DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, LinkMonitor, MembershipClaims, Outbound, Probe,
-    Refusal, Transport,
+    DirectoryId, FlowControlCredit, Hello, Inbound, LargePackets, LinkMonitor, Outbound, Probe, Refusal, Transport,
 };
 
 use super::invariant_checks::ClusterChecks;
@@ -65,12 +64,11 @@ pub(super) struct ListeningHost {
 /// What a connection tells its receiver of the sender. A message may outlive that process.
 pub(super) struct SendingProcess {
     disk: DirectoryId,
-    credentials: MembershipClaims,
 }
 
 impl SendingProcess {
     pub(super) fn credit(&self) -> FlowControlCredit {
-        FlowControlCredit::none().sent_from(self.disk).sent_with(&self.credentials)
+        FlowControlCredit::none().sent_from(self.disk)
     }
 }
 
@@ -275,7 +273,7 @@ pub(super) struct SimTransport {
 impl Transport for SimTransport {
     fn start(self: Box<Self>, hello: Hello, inbound: Arc<dyn Inbound>) -> io::Result<Rc<dyn Outbound>> {
         let Self { network, node, run, piece_bytes_max: _, monitor } = *self;
-        let process = SendingProcess { disk: hello.directory, credentials: inbound.credentials() };
+        let process = SendingProcess { disk: hello.directory };
         network.lock_state().processes.insert(node, Arc::new(process));
         network.lock_state().hosts.insert(node, ListeningHost { hello, inbound: Arc::clone(&inbound), monitor, run });
         Ok(Rc::new(SimOutbound { network, node, run, inbound }))

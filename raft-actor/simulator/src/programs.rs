@@ -56,6 +56,8 @@ pub struct ObservedGroup {
     pub running: Vec<ObservedState>,
     /// The last committed entry, as far as any server has known.
     pub committed: LogIndex,
+    /// The committed verdicts of state checks, in MessagePack, with their indexes.
+    pub verdicts: Vec<(LogIndex, Vec<u8>)>,
     /// The latest term that has had a leader, however briefly.
     pub led_through: Term,
     /// The servers whose disks hold a member.

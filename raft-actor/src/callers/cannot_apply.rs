@@ -23,6 +23,9 @@ pub struct Fault {
     /// Whether even an accepted replay must not leave the entry out.
     #[serde(skip)]
     pub(crate) is_essential: bool,
+    /// Whether the leader answers this member's queries.
+    #[serde(skip)]
+    pub(crate) passes_queries_on: bool,
 }
 
 /// Why a member serves nothing.
@@ -34,7 +37,7 @@ pub enum FaultCause {
     Undecodable,
     /// It has replayed its log to another state than it had before.
     ReplayDiffers,
-    /// Its state differs from that of most voters.
+    /// A check has found different states, and its own is not the one that serves.
     Diverged,
     /// It waits for the state of another member, during a [repair](crate::RaftAdmin::repair).
     AwaitsRepair,
@@ -52,7 +55,7 @@ impl Fault {
     }
 
     pub(crate) fn new(cause: FaultCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
-        Self { index, reason: reason.into(), cause, remedy: None, is_essential: false }
+        Self { index, reason: reason.into(), cause, remedy: None, is_essential: false, passes_queries_on: false }
     }
 
     pub(crate) fn of_panic(index: LogIndex) -> Self {

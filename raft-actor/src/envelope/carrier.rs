@@ -15,9 +15,8 @@ use bytes::Bytes;
 use raft_actor_core::{ClockReading, FollowerNotice, Introduction, LogIndex, NodeId, Precedence, Term};
 use serde::{Deserialize, Serialize};
 
-use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, Standing};
+use super::{Body, Forward, ForwardError, ForwardKind, ForwardReply, MemberDigest};
 use crate::encoding::{decode_record, encode_to_bytes};
-use crate::executable::Executable;
 
 /// The id of the reply that carries a message.
 pub(super) const CARRIER_ID: u64 = u64::MAX - 5;
@@ -82,16 +81,6 @@ pub(crate) enum Carried {
     Repair(Box<super::repair::RepairMessage>),
     /// The sender shuts down when its workers have finished. This also replaces its answer to [`PeerQuestion::CanApply`].
     Stopping,
-    /// The sender has refused its replay, and asks whether the receiver's state could take its place.
-    AsksStanding,
-    /// The answer to [`AsksStanding`](Self::AsksStanding).
-    Standing {
-        serves: bool,
-        standing: Standing,
-        /// The earlier build of the sender, if it has refused its own replay too.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        needs: Option<Executable>,
-    },
     /// What the sender knows of the builds, and its commit index. With `wants_answer`, the receiver sends its own report.
     Builds {
         report: Box<crate::builds::Report>,
@@ -195,46 +184,6 @@ pub(crate) enum PeerAnswer {
     Digest(MemberDigest),
 }
 
-/// The digest of a member's state at one index.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum MemberDigest {
-    /// The member has yet to reach the index, or to finish the hash.
-    Pending,
-    /// The member has none, for example because its build knows no digests, or a snapshot took it past the index.
-    Missing,
-    /// Only hashes of the same build can be compared, because another build may have other fields.
-    Ready {
-        build: u64,
-        hash: u64,
-        #[serde(default, skip_serializing_if = "Standing::is_default")]
-        standing: Standing,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        any_order: Option<AnyOrderDigest>,
-    },
-}
-
-/// The hash of a state in which the order of no list counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AnyOrderDigest {
-    pub(crate) hash: u64,
-    pub(crate) order: ListOrder,
-}
-
-/// Whether the lists of a state keep their order when it is saved and loaded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum ListOrder {
-    Untested,
-    Stable,
-    Varies,
-}
-
-impl MemberDigest {
-    /// Returns the build and the hash.
-    pub(crate) fn ready(self) -> Option<(u64, u64)> {
-        if let Self::Ready { build, hash, .. } = self { Some((build, hash)) } else { None }
-    }
-}
-
 impl Carried {
     pub(crate) fn encode(self) -> Body {
         let head = encode_to_bytes(&self).expect("a message has only what MessagePack can hold");
@@ -295,9 +244,9 @@ mod clock_reading {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::envelope::PeerMessage;
     use crate::envelope::purge::{PurgeMessage, PurgeProgress, PurgeReport, PurgeStep};
     use crate::envelope::repair::{RepairMessage, RepairStep};
+    use crate::envelope::{PeerMessage, ReadyDigest, VerdictStatus};
 
     fn carrier(head: &[u8]) -> Body {
         let outcomes = vec![Ok(Bytes::copy_from_slice(head))];
@@ -316,15 +265,16 @@ mod tests {
         vec![
             (Carried::Question { id: 7, question: PeerQuestion::Digest, timeout: time },
                 b"\x81\xa8Question\x83\xa2id\x07\xa8question\xa6Digest\xa7timeout\x05"),
-            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready { build: 1, hash: 2, standing: Standing::default(), any_order: None }) },
+            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready(ReadyDigest::of(1, 2))) },
                 b"\x81\xa6Answer\x82\xa2id\x07\xa6answer\x81\xa6Digest\x81\xa5Ready\x82\xa5build\x01\xa4hash\x02"),
             (Carried::LogTime(ClockReading { time, valid_through: index }), b"\x81\xa7LogTime\x92\x05\x09"),
             (Carried::RecordLogTime, b"\xadRecordLogTime"),
             (Carried::CommitNotice(term, index), b"\x81\xacCommitNotice\x92\x03\x09"),
             (Carried::Stopping, b"\xa8Stopping"),
-            (Carried::AsksStanding, b"\xacAsksStanding"),
-            (Carried::Standing { serves: true, standing: Standing::default(), needs: None },
-                b"\x81\xa8Standing\x82\xa6serves\xc3\xa8standing\x82\xa5trust\xa9Confirmed\xachas_answered\xc2"),
+            (Carried::Answer { id: 7, answer: PeerAnswer::Digest(MemberDigest::Ready(
+                ReadyDigest { status: VerdictStatus::Stopped, lineage: 3, ..ReadyDigest::of(1, 2) })) },
+                b"\x81\xa6Answer\x82\xa2id\x07\xa6answer\x81\xa6Digest\x81\xa5Ready\
+                  \x84\xa5build\x01\xa4hash\x02\xa6status\xa7Stopped\xa7lineage\x03"),
             (Carried::AsksLostFile { id: 7 }, b"\x81\xacAsksLostFile\x81\xa2id\x07"),
             (Carried::LostFile { id: 7, loss: Some("x".to_owned()) }, b"\x81\xa8LostFile\x82\xa2id\x07\xa4loss\xa1x"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),

@@ -11,21 +11,21 @@ use raft_actor_core::{GroupId, Message, NodeId};
 mod body;
 mod carrier;
 pub mod codec;
+mod digest;
 mod peer_message;
 mod pulse;
 pub(crate) mod purge;
 pub(crate) mod released_forms;
 pub(crate) mod repair;
 mod snapshot;
-mod standing;
 
 pub use body::{Body, Forward, ForwardError, ForwardKind, ForwardReply};
-pub(crate) use carrier::{AnyOrderDigest, Carried, ListOrder, MemberDigest, PeerAnswer, PeerQuestion, SpeedReport};
+pub(crate) use carrier::{Carried, PeerAnswer, PeerQuestion, SpeedReport};
+pub(crate) use digest::{AnyOrderDigest, ListOrder, MemberDigest, ReadyDigest, VerdictStatus};
 pub(crate) use peer_message::{CompactMessage, PeerMessage};
 pub use pulse::Pulse;
 pub(crate) use released_forms::ID_COUNTER_BITS;
 pub use snapshot::{SnapshotChunk, SnapshotId, SnapshotOutcome, SnapshotReply};
-pub(crate) use standing::{Standing, Trust};
 
 /// A message on its way from one host to another.
 #[derive(Debug, Clone, PartialEq)]

@@ -114,7 +114,7 @@ impl PeerAnswer {
             (DIGEST_ANSWER, Some(mut bytes)) if bytes.len() == 16 => {
                 let build = bytes.get_u64_le();
                 let hash = bytes.get_u64_le();
-                Self::Digest(MemberDigest::Ready { build, hash, standing: super::Standing::default(), any_order: None })
+                Self::Digest(MemberDigest::Ready(super::ReadyDigest::of(build, hash)))
             }
             (DIGEST_ANSWER, _) => Self::Digest(MemberDigest::Missing),
             _ => return None,

@@ -34,6 +34,8 @@ pub(crate) enum RepairStep {
     KeepState,
     /// Serve again with your own state, because it is the one to keep and no other member can lead.
     Resume,
+    /// The same, but only if a verdict has stopped you.
+    ResumeIfStopped,
     /// The leader appends the entry, and replies when it is committed.
     Propose {
         source: NodeId,
@@ -63,7 +65,7 @@ pub(crate) struct MemberForRepair {
     pub(crate) has_leader: bool,
     /// Whether the member waits for an earlier repair.
     pub(crate) awaits_repair: bool,
-    /// Whether an earlier check has found the member apart from a majority.
+    /// Whether a verdict has stopped the member.
     pub(crate) is_outvoted: bool,
     /// Why the member applies nothing, if it does not.
     pub(crate) halt: Option<String>,

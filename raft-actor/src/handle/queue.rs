@@ -568,6 +568,7 @@ fn may_be_forwarded(framed: &[u8], is_valid_command: &dyn Fn(&[u8]) -> bool) -> 
         | DecodedEntry::Date(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
+        | DecodedEntry::Verdict { .. }
         | DecodedEntry::Switch(_)
         | DecodedEntry::Marked { .. }
         | DecodedEntry::Unknown => false,

@@ -8,7 +8,7 @@ use raft_actor_core::{LogIndex, NodeId};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::{DirectRequest, NotCompared, RaftAdmin, StateCheck, StateCheckError, StopReason};
+use super::{DirectRequest, RaftAdmin, StateCheck, StateCheckError, StopReason};
 use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome, explain_stranded};
 
 /// How long a member may take for an answer that needs no work.
@@ -23,7 +23,7 @@ pub struct RepairOptions {
 }
 
 impl RepairOptions {
-    /// Repairs even against a majority, without a state check, or while members do not answer.
+    /// Repairs without a state check, so also from a state that does not serve, and while members do not answer.
     pub fn force(self, force: bool) -> Self {
         Self { force }
     }
@@ -56,7 +56,7 @@ pub enum RepairError {
         /// The reason, for the operator.
         reason: String,
     },
-    /// The repair might replace the state of a majority, or miss a member. Nothing was repaired. If you are sure, use
+    /// The repair might replace the state that serves, or miss a member. Nothing was repaired. If you are sure, use
     /// [`RepairOptions::force`].
     #[error("nothing was repaired: {reason}. To repair nevertheless, force it")]
     #[non_exhaustive]
@@ -144,7 +144,7 @@ impl Repair {
         let is_leader_stuck = described.values().any(|member| !member.stranded.is_empty());
         let has_leader = !is_leader_stuck && described.values().any(|member| member.has_leader);
         let can_check = has_leader && described.get(&status.node_id).is_some_and(|own| own.halt.is_none());
-        let check = if can_check { Some(self.admin.check_state().await) } else { None };
+        let check = if can_check && !self.is_forced { Some(self.admin.check_state().await) } else { None };
         may_begin(source, self.is_forced, &members, &described, check)?;
 
         let others = || described.keys().copied().filter(move |member| *member != source).map(Some);
@@ -214,7 +214,7 @@ fn problem(member: Option<NodeId>, outcome: Option<StepOutcome>, done: &str) -> 
     }
 }
 
-/// Decides whether a repair may begin. `check` is `None` if this node cannot take part in one.
+/// Decides whether a repair may begin. `check` is `None` if this node cannot take part in one, or if the repair is forced.
 fn may_begin(
     source: NodeId,
     is_forced: bool,
@@ -225,7 +225,6 @@ fn may_begin(
     let refused = |reason| Err(RepairError::Refused { reason });
     let needs_force = |reason| if is_forced { Ok(()) } else { Err(RepairError::NeedsForce { reason }) };
     for member in members {
-        let takes_part = |check: &StateCheck| check.not_compared.get(member) != Some(&NotCompared::NoAnswer);
         match described.get(member) {
             Some(its) if its.is_held_back => {
                 return refused(format!(
@@ -233,9 +232,6 @@ fn may_begin(
                 ));
             }
             Some(_) => {}
-            None if check.iter().flatten().any(takes_part) => {
-                return refused(format!("node {member} knows no repairs; upgrade it"));
-            }
             None if *member == source => return refused(format!("node {member} does not answer")),
             None => {}
         }
@@ -244,12 +240,9 @@ fn may_begin(
         let reason = format!("node {source} cannot apply the log ({why})");
         if *awaits_repair { needs_force(reason)? } else { return refused(reason) }
     }
-    let is_right = check.iter().flatten().any(|check| check.preferred().contains(&source));
-    if described.get(&source).is_some_and(|its| its.is_outvoted) && !is_right {
-        needs_force(format!(
-            "a check has found that most voters have another state than node {source}, or that clients have seen another one, which \
-             the repair would replace"
-        ))?;
+    let is_safe = check.iter().flatten().any(|check| check.safe_sources.contains(&source));
+    if described.get(&source).is_some_and(|its| its.is_outvoted) && !is_safe {
+        needs_force(format!("a check has stopped node {source}, and its state would replace those of the others"))?;
     }
     if let Some(silent) = members.iter().find(|member| !described.contains_key(member)) {
         needs_force(format!("node {silent} does not answer, so it could not keep its old state"))?;
@@ -262,24 +255,19 @@ fn may_begin(
                 .to_owned(),
         ),
     };
-    let has_outvoted = described.values().any(|its| its.is_outvoted);
     let is_unknown =
         |(id, its): &(&NodeId, &MemberForRepair)| !its.awaits_repair && check.not_compared.contains_key(id);
-    match (check.preferred().first(), described.iter().find(is_unknown)) {
-        (Some(_), _) if is_right => Ok(()),
-        (Some(member), _) if check.acknowledged.contains(member) => {
-            needs_force(format!("clients have seen the state of node {member}, and node {source} would replace it"))
+    match (check.safe_sources.first(), described.iter().find(is_unknown)) {
+        (Some(member), _) if !is_safe => {
+            needs_force(format!("the state of node {member} goes on serving, and node {source} would replace it"))
         }
-        (Some(member), _) => {
-            needs_force(format!("most voters have the state of node {member}, and node {source} would replace it"))
-        }
-        (None, Some((member, _))) => needs_force(format!(
+        _ if is_safe && check.majority.contains(&source) => Ok(()),
+        (_, Some((member, _))) => needs_force(format!(
             "it is unknown which state has a majority, because node {member} gives no digest or runs another build"
         )),
-        // An outvoted member still shows the advice of an earlier check, whose source may have gone wrong since.
-        (None, None) if has_outvoted => needs_force(format!(
-            "no state has a majority any more, so an earlier advice may be outdated; look whether node {source} has the right state"
+        (Some(_), None) => Ok(()),
+        (None, None) => needs_force(format!(
+            "no state is both the leader's and that of most voters, so look whether node {source} has the right one"
         )),
-        (None, None) => Ok(()),
     }
 }

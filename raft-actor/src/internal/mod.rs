@@ -65,9 +65,8 @@ pub mod engine {
 pub mod explore {
     pub use crate::builds::explored as explored_builds;
     pub use crate::events::from_core_step::of_step;
-    pub use crate::handle::state_check::explored as explored_checks;
     pub use crate::host::admission::explored::ExploredGate;
-    pub use crate::node::advises_repair_from_leader;
+    pub use crate::verdict::explored as explored_verdicts;
 }
 
 /// The frames that carry messages and handshakes.

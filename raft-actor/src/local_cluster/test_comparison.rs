@@ -1,5 +1,6 @@
 //! Fails a test whose nodes have applied a command differently.
 
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -49,14 +50,9 @@ impl TestComparison {
         }
 
         // Only a state check covers the commands for which there was no time.
-        let has_gap =
-            |member: &&RaftAdmin| self.commands.has_gap(member.group()) && member.status().role == Role::Leader;
-        let leaders = members.iter().filter(has_gap);
-        let checks = join_all(leaders.map(|leader| leader.with_timeout(CHECK_TIMEOUT).check_state()));
-        // The task of the test does not yield meanwhile, so it gets no new budget from tokio.
-        let mut checks = pin!(tokio::task::unconstrained(checks));
-        let checks = look_until(2 * CHECK_TIMEOUT, || checks.as_mut().now_or_never()).unwrap_or_default();
-        if let Some(advice) = checks.into_iter().find_map(|check| check.ok()?.advice) {
+        let unchecked = Vec::from_iter(members.iter().filter(|member| self.commands.has_gap(member.group())));
+        let stop = || unchecked.iter().find_map(|member| Some(member.status().divergence()?.reason.to_string()));
+        if let Some(advice) = stop().or_else(|| check_groups(&unchecked)).or_else(stop) {
             self.last_difference.get_or_init(|| {
                 format!(
                     "the nodes have different states at the end of the test. They had no time to compare each command, so give them \
@@ -73,6 +69,24 @@ impl TestComparison {
         let is_removed = !status.members().is_empty() && !status.members().contains(&status.node_id);
         status.cannot_apply.is_none() && !is_removed && status.last_applied < index
     }
+}
+
+/// Returns the advice of a check that finds different states. Says so if a group cannot be checked, which many tests bring about on purpose.
+fn check_groups(members: &[&RaftAdmin]) -> Option<String> {
+    let leaders = members.iter().filter(|member| member.status().role == Role::Leader);
+    let checks =
+        leaders.map(|leader| leader.with_timeout(CHECK_TIMEOUT).check_state().map(|check| (leader.group(), check)));
+    // The task of the test does not yield meanwhile, so it gets no new budget from tokio.
+    let mut checks = pin!(tokio::task::unconstrained(join_all(checks)));
+    let checks = look_until(2 * CHECK_TIMEOUT, || checks.as_mut().now_or_never()).unwrap_or_default();
+    let mut unchecked = BTreeSet::from_iter(members.iter().map(|member| member.group()));
+    unchecked.retain(|group| !checks.iter().any(|(its, check)| its == group && check.is_ok()));
+    for group in unchecked {
+        eprintln!(
+            "the last commands of group {group} were not compared, because it could not run a state check at the end of the test"
+        );
+    }
+    checks.into_iter().find_map(|(_, check)| check.ok()?.advice)
 }
 
 fn look_until<T>(timeout: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {

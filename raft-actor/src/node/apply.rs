@@ -100,11 +100,6 @@ impl ApplyProgress {
         (began_after < self.sent && self.sent < proof && !self.halted).then_some(proof)
     }
 
-    /// Returns the entry that proves the replay right or wrong, or zero if there is none.
-    pub(super) fn unproven_before(&self) -> LogIndex {
-        self.unproven.1
-    }
-
     /// Allows all entries through `target` to be applied.
     pub(super) fn allow_through(&mut self, target: LogIndex) {
         let target = self.fatal_entry.map_or(target, |fatal| target.min(fatal.prev()));

@@ -25,7 +25,7 @@ use crate::callers::WaitingCallers;
 use crate::clock_rule::ClockVerdict;
 use crate::envelope::repair::RepairMessage;
 use crate::envelope::{Body, Carried, CompactMessage, Envelope, PeerMessage};
-use crate::handle::{ClientQueue, Fault, StopReason, WriteBatch};
+use crate::handle::{ClientQueue, StopReason, WriteBatch};
 use crate::state_machine::Applied;
 
 /// The view that a part has of its member. It can read the core, queue work, and send messages.
@@ -104,8 +104,6 @@ pub(super) enum Order {
     SnapshotRequested,
     /// Replace the log through this entry by a snapshot.
     CompactThrough(LogIndex),
-    /// Give the operator this text in place of the earlier one for the refused replay.
-    Advise(Box<Fault>),
     /// Let the other parts see this.
     SetBuildCondition(Box<BuildCondition>),
     /// Let the members compare their states.

@@ -18,8 +18,7 @@
 //! | `snapshots` | takes, sends and installs snapshots, and frees disk space with them |
 //! | `time` | the timer, late heartbeats, the log time, the state machine's alarm, and leases |
 //! | `speed` | finds what is slow, and keeps the leadership away from it |
-//! | `replay_advice` | what a member that has refused its replay tells the operator |
-//! | `state_checks` | compare the states of the members |
+//! | `state_checks` | compare the states of the members, and append the verdict |
 //! | `repairs`, `builds` | give all members one state, and let one build at a time run the commands |
 //! | `snapshot_fetch` | gets the snapshot of another member, for a repair or a switch |
 //! | `commit_notices` | tell followers of a commit before the next heartbeat |
@@ -56,7 +55,6 @@ mod membership;
 mod messages;
 mod parts;
 mod repairs;
-mod replay_advice;
 mod requests;
 mod setup;
 mod shutdown;
@@ -80,8 +78,6 @@ pub(crate) use messages::{
     ForwardNotSent, GroupStopped, HostSilent, MembersChanged, PeerExited, PeerIntroduced, PeerMessageReceived,
     PeerMoved, RemoteClientRequest, StartMember, StopMember, VotingPermission,
 };
-#[cfg(feature = "explore")]
-pub use replay_advice::advises_repair_from_leader;
 pub(crate) use setup::{DateSetup, HandleChannels, MachineAddresses, MemberLinks, MemberSetup, MemberStart};
 pub(crate) use time::timer::Timer;
 

@@ -12,10 +12,9 @@ use raft_actor_core::{LogIndex, NodeId, Role, Term, Time};
 use super::context::PartContext;
 use super::status::StatusPublisher;
 use super::{
-    MemberSetup, MembersChanged, builds, membership, repairs, replay_advice, requests, shutdown, snapshot_fetch,
-    snapshots, speed, state_checks, time,
+    MemberSetup, MembersChanged, builds, membership, repairs, requests, shutdown, snapshot_fetch, snapshots, speed,
+    state_checks, time,
 };
-use crate::executable::Executable;
 use crate::handle::{ClientQueue, StopReason};
 use crate::transport::Outbound;
 
@@ -51,8 +50,6 @@ pub(super) struct RoleChange {
     pub(super) role: Role,
     pub(super) term: Term,
     pub(super) leader: Option<NodeId>,
-    /// The executable of another member that leads, if its messages have named it.
-    pub(super) leader_executable: Option<Executable>,
     /// The index of this member's no-op, if it was elected.
     pub(super) noop: Option<LogIndex>,
     pub(super) now: Time,
@@ -226,7 +223,6 @@ parts! {
     state_checks: state_checks::StateChecks => run(queue, status),
     repairs: repairs::Repairs => run(),
     snapshot_fetch: snapshot_fetch::SnapshotFetch => run(apply),
-    replay_advice: replay_advice::ReplayAdvice => run(),
     builds: builds::Builds => run(apply, status, log_time),
     new_members: snapshots::new_members::NewMembers,
     quiet_snapshots: snapshots::quiet::QuietSnapshots => run(apply),

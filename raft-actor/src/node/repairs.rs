@@ -95,6 +95,7 @@ impl Repairs {
             RepairStep::Describe => StepOutcome::Described(self.describe(cx)),
             RepairStep::KeepState => self.old_state.keep(cx, id),
             RepairStep::Resume => self.resume(cx, apply, fetch),
+            RepairStep::ResumeIfStopped => return self.resume_if_diverged(cx),
             RepairStep::Propose { source } => self.propose(cx, request, source),
             RepairStep::Await { index } => await_state(cx, fetch, index),
         };
@@ -214,6 +215,15 @@ impl Repairs {
         }
         for call in self.calls.iter_mut().filter(|call| call.ask_at <= cx.now) {
             call.ask_at = cx.now.after(ASK_EVERY);
+            // The verdict of an earlier check may have stopped all members since the repair began.
+            if let RepairStep::Propose { source } = call.request.step
+                && !cx.has_contact_with_leader()
+            {
+                cx.send_to_any_member(
+                    source,
+                    RepairMessage::Request { id: call.id, step: RepairStep::ResumeIfStopped },
+                );
+            }
             // A step that names no member is for the leader.
             let receiver = if call.request.to.is_some() { call.request.to } else { cx.raft.leader() };
             if let Some(to) = receiver {

@@ -1,38 +1,40 @@
 //! Compares the states of the members.
 //!
 //! A check begins with an entry in the log, which any member may write like a command. Each state machine takes a digest when
-//! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. Each passes the
-//! [verdict](StateCheck::verdict_on) on itself to its state machine, as soon as a majority has answered.
+//! it reaches that entry. Each member then asks the others for theirs, so all of them learn the result. The leader then
+//! appends the [verdict](crate::verdict), if one is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::Recipient;
-use raft_actor_core::{LogIndex, NodeId, Role, Time};
+use actix::Addr;
+use raft_actor_core::{LogIndex, NodeId, Time};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use super::context::PartContext;
+use super::context::{Order, PartContext};
 use super::parts::{Part, RoleChange};
 use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::callers::DEFAULT_TIMEOUT;
-use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion};
-use crate::executable::PeerExecutables;
+use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion, ReadyDigest};
 use crate::handle::{ClientQueue, NotCompared, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::snapshots::SnapshotStore;
-use crate::state_machine::{HostBudget, entry};
+use crate::state_machine::{HostBudget, StateMachineActor, SyncDatabase, entry};
+use crate::verdict::{Equality, Evidence};
 
 mod first_difference;
 mod list_order;
 mod mixed_builds;
 mod prompt;
+mod verdicts;
 
-use list_order::Order;
+use list_order::OrderOfLists;
 use mixed_builds::{MixedBuilds, Step};
 use prompt::PromptChecks;
+use verdicts::Verdicts;
 
 /// Default time between two checks of a leader whose members have not all agreed, or that has no data directory.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(300);
@@ -76,11 +78,16 @@ pub(crate) struct StateChecks {
     /// A member stays here until a check finds it in agreement, or it leaves the group.
     diverged: BTreeSet<NodeId>,
     /// The last check at which each member had the state of this one.
-    equal_at: BTreeMap<NodeId, LogIndex>,
+    equal_at: BTreeMap<NodeId, Equality>,
+    /// The number of this run, and the end of the last snapshot that has replaced the state. Together they give its lineage.
+    run: u64,
+    replaced_at: LogIndex,
+    verdicts: Verdicts,
     mixed_builds: MixedBuilds,
     prompt: PromptChecks,
-    guard: Recipient<GuardOrder>,
-    executables: Arc<PeerExecutables>,
+    machine: Addr<StateMachineActor>,
+    /// Whether the state is in memory, and the member may keep it in a snapshot on its disk.
+    saves_by_snapshot: bool,
 }
 
 struct RunningCheck {
@@ -92,12 +99,15 @@ struct RunningCheck {
     /// The count of commits, if no entry has followed the check's own.
     commits: Option<u64>,
     digests: BTreeMap<NodeId, MemberDigest>,
-    /// Whether the state machine has got its verdict.
+    leader: Option<NodeId>,
+    /// Whether most voters are known to have this member's state.
+    has_majority: bool,
+    /// Whether this member has judged the check as the leader.
     is_judged: bool,
 }
 
 impl RunningCheck {
-    fn order(&self) -> Order {
+    fn order(&self) -> OrderOfLists {
         list_order::judge(&self.digests)
     }
 }
@@ -155,6 +165,8 @@ impl StateChecks {
             heard_at: cx.now,
             commits,
             digests,
+            leader: cx.raft.leader(),
+            has_majority: false,
             is_judged: false,
         });
         self.last_begun = index;
@@ -168,6 +180,21 @@ impl StateChecks {
     /// This member has loaded a snapshot, so the checks before its end are about another state.
     pub(in crate::node) fn on_state_replaced(&mut self, index: LogIndex) {
         self.last_index = self.last_index.max(index);
+        self.replaced_at = index;
+    }
+
+    /// This leader has appended a verdict, a repair or a switch at this index.
+    pub(in crate::node) fn on_states_decided(&mut self, index: LogIndex, is_verdict: bool) {
+        self.verdicts.on_states_decided(index, is_verdict);
+    }
+
+    /// Makes the present state outlast a crash, because a replay may give another one.
+    pub(in crate::node) fn save_state(&self, cx: &mut PartContext<'_>) {
+        if self.saves_by_snapshot {
+            cx.order(Order::TakeSnapshot(oneshot::channel().0));
+        } else {
+            self.machine.do_send(SyncDatabase);
+        }
     }
 
     /// Returns this member's answer to the question with this id.
@@ -175,7 +202,14 @@ impl StateChecks {
         let Some(own) = &self.own else { return MemberDigest::Missing };
         let index = index_in(id);
         let may_come = cx.service().applies_entries() && cx.raft.applied() < index;
-        own.at(index).unwrap_or(if may_come { MemberDigest::Pending } else { MemberDigest::Missing })
+        let lineage = self.run.wrapping_add(self.replaced_at.get());
+        match own.at(index) {
+            _ if index <= self.replaced_at => MemberDigest::Missing,
+            Some(MemberDigest::Ready(digest)) => MemberDigest::Ready(ReadyDigest { lineage, ..digest }),
+            Some(digest) => digest,
+            None if may_come => MemberDigest::Pending,
+            None => MemberDigest::Missing,
+        }
     }
 
     pub(in crate::node) fn on_answer(&mut self, member: NodeId, id: u64, digest: MemberDigest, now: Time) {
@@ -214,27 +248,36 @@ impl StateChecks {
     fn result(&self, cx: &PartContext<'_>, check: &RunningCheck) -> StateCheck {
         let digests = list_order::to_compare(&check.digests);
         let result = StateCheck::of(check.index, &digests, cx.raft.log().configuration());
-        let may_find_first = !result.diverged.is_empty() && check.order() == Order::Counts;
+        let may_find_first = !result.diverged.is_empty() && check.order() == OrderOfLists::Counts;
         let first = if may_find_first && let Some(own) = &self.own {
             first_difference::find(cx.node(), check, own, &self.equal_at)
         } else {
             None
         };
-        result.explained(first, &digests)
+        let configuration = cx.raft.log().configuration();
+        let evidence = check.leader.map(|leader| Evidence { digests: &digests, configuration, leader });
+        result.explained(first, evidence.as_ref())
     }
 
-    /// Tells the state machine what the check says of this member, once no further answer can change that.
-    fn judge(&self, cx: &PartContext<'_>, check: &mut RunningCheck, has_ended: bool) {
+    /// Lets the state machine record its state as soon as most voters have it. A leader also judges the check.
+    fn judge(&mut self, cx: &PartContext<'_>, check: &mut RunningCheck, has_ended: bool) {
         let has_own_digest = check.digests.get(&cx.node()).and_then(|own| own.ready()).is_some();
-        if check.is_judged || !has_own_digest || check.order() == Order::NeedsTest {
+        let is_done = check.has_majority && (check.is_judged || !cx.is_leader());
+        if is_done || !has_own_digest || check.order() == OrderOfLists::NeedsTest {
             return;
         }
         let result = self.result(cx, check);
-        let configuration = cx.raft.log().configuration();
-        let digests = list_order::to_compare(&check.digests);
-        let Some(verdict) = result.verdict_on(cx.node(), &digests, configuration, has_ended) else { return };
-        check.is_judged = true;
-        self.guard.do_send(GuardOrder::Judged(check.index, verdict));
+        if !check.has_majority && result.majority.contains(&cx.node()) {
+            check.has_majority = true;
+            self.machine.do_send(GuardOrder::RecordState(check.index));
+        }
+        // A member that catches up may take long, and its digest cannot undo a majority. But a verdict stops it until it has that digest.
+        let is_overdue = cx.now.since(check.began) >= cx.raft.settings().election_timeout_min();
+        let is_decided = is_overdue && !result.majority.is_empty() && !result.diverged.is_empty();
+        if cx.is_leader() && !check.is_judged && (has_ended || is_decided) {
+            check.is_judged = true;
+            self.verdicts.add(check, result.first_difference.map(|first| first.after).unwrap_or_default());
+        }
     }
 
     /// Lets the callers of a check that says nothing wait for another one, in which the members test their digests.
@@ -261,23 +304,34 @@ impl StateChecks {
         }
     }
 
-    fn finish(&mut self, cx: &PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
+    fn finish(&mut self, cx: &mut PartContext<'_>, status: &mut StatusPublisher, check: &RunningCheck) {
         let result = self.result(cx, check);
         if check.index > self.last_index {
+            if !check.has_majority && check.leader == Some(cx.node()) && cx.service().serves() {
+                // Clients have seen this state, and the others cannot give it back.
+                self.machine.do_send(GuardOrder::RecordState(check.index));
+                if result.diverged.contains(&cx.node()) {
+                    self.save_state(cx);
+                }
+            }
+            let has_result = check.has_majority || result.diverged.contains(&cx.node());
             self.prompt
-                .on_check_ended(check.is_judged, check.digests.values().any(|digest| *digest == MemberDigest::Missing));
+                .on_check_ended(has_result, check.digests.values().any(|digest| *digest == MemberDigest::Missing));
             let is_new_difference = !result.diverged.is_subset(&self.diverged);
             if is_new_difference && let Some(advice) = &result.advice {
                 crate::log::error!(node = %cx.node(), group = %cx.group(), index = %check.index, "{advice}");
             }
             let own = result.digests.get(&cx.node());
             let equal = result.digests.iter().filter(|(_, digest)| Some(*digest) == own);
-            self.equal_at.extend(equal.map(|(member, _)| (*member, check.index)));
+            let equality = |member: &NodeId| {
+                Some((*member, Equality { check: check.index, lineage: check.digests.get(member)?.ready()?.lineage }))
+            };
+            self.equal_at.extend(equal.filter_map(|(member, _)| equality(member)));
             if result.agree
                 && let Some(own) = &self.own
             {
                 if own.last_unanimous() == LogIndex::ZERO {
-                    self.guard.do_send(GuardOrder::AllAgree);
+                    self.machine.do_send(GuardOrder::AllAgree);
                 }
                 own.note_unanimous(check.index);
             }
@@ -297,7 +351,7 @@ impl StateChecks {
         if self.own.is_some() && !self.interval.is_zero() && cx.is_leader() { self.due_at } else { Time::NEVER }
     }
 
-    pub(in crate::node) fn run(&mut self, cx: &PartContext<'_>, queue: &ClientQueue, status: &mut StatusPublisher) {
+    pub(in crate::node) fn run(&mut self, cx: &mut PartContext<'_>, queue: &ClientQueue, status: &mut StatusPublisher) {
         status.set_diverged(&self.diverged);
         for mut check in std::mem::take(&mut self.running) {
             let has_ended = self.collect(cx, &mut check);
@@ -313,12 +367,19 @@ impl StateChecks {
             let waits_for_earlier = is_empty && !self.running.is_empty();
             match check.order() {
                 _ if !has_ended || waits_for_earlier => self.running.push(check),
-                Order::NeedsTest => self.repeat(cx, queue, &check),
-                Order::Counts | Order::Varies => self.finish(cx, status, &check),
+                OrderOfLists::NeedsTest => self.repeat(cx, queue, &check),
+                OrderOfLists::Counts | OrderOfLists::Varies => self.finish(cx, status, &check),
             }
         }
+        if let Some(own) = &self.own
+            && let Some(outdated_at) = self.verdicts.run(cx, own, &self.equal_at)
+            && self.last_begun < outdated_at
+        {
+            self.request(cx, queue, cx.now.after(DEFAULT_TIMEOUT));
+        }
         for (after, _, answer) in Vec::from_iter(self.callers.extract_if(.., |(_, deadline, _)| *deadline <= cx.now)) {
-            let check = self.running.iter().find(|check| check.index > after && check.order() != Order::NeedsTest);
+            let check =
+                self.running.iter().find(|check| check.index > after && check.order() != OrderOfLists::NeedsTest);
             let so_far = check.map(|check| self.result(cx, check)).filter(|result| result.digests.len() > 1);
             drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
         }
@@ -366,8 +427,13 @@ impl Part for StateChecks {
             equal_at: BTreeMap::new(),
             mixed_builds: MixedBuilds::default(),
             prompt: PromptChecks::new(setup),
-            guard: setup.machine.actor.clone().recipient(),
-            executables: Arc::clone(&setup.executables),
+            run: setup.run,
+            replaced_at: LogIndex::ZERO,
+            verdicts: Verdicts::default(),
+            machine: setup.machine.actor.clone(),
+            saves_by_snapshot: setup.start.may_take_snapshots
+                && setup.data_dir.is_some()
+                && !setup.start.builds.is_on_disk,
         }
     }
 
@@ -383,22 +449,15 @@ impl Part for StateChecks {
             .fold(self.automatic_check_at(cx), Time::min)
     }
 
+    fn watches(&self, _: &PartContext<'_>) -> bool {
+        self.verdicts.is_due()
+    }
+
     fn on_role_change(&mut self, change: &RoleChange) {
-        self.due_at = change.now.after(self.first_delay);
+        // The last leader may have left a difference without a verdict.
+        self.due_at = if self.diverged.is_empty() { change.now.after(self.first_delay) } else { change.now };
         self.agreed_at_commits = None;
-        let Some((own, leader)) = self.own.as_ref().zip(change.leader) else { return };
-        let has_other_builds = if change.role == Role::Leader {
-            own.note_election(change.term)
-        } else {
-            let executable = match change.leader_executable {
-                Some(named) => self.executables.unless_own(named),
-                None => self.executables.other_than_own(leader),
-            };
-            own.note_leader(change.term, executable)
-        };
-        if has_other_builds {
-            self.guard.do_send(GuardOrder::MetLeader);
-        }
+        self.verdicts.on_role_change(change.noop);
     }
 
     fn on_stop(&mut self, _: &StopReason) {

@@ -101,6 +101,7 @@ impl StoredCommand {
             | DecodedEntry::Date(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
+            | DecodedEntry::Verdict { .. }
             | DecodedEntry::Switch(_)
             | DecodedEntry::Unknown => return None,
         };

@@ -184,6 +184,7 @@ fn can_be_dropped(unmarked: &[u8]) -> bool {
         | DecodedEntry::Date(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
+        | DecodedEntry::Verdict { .. }
         | DecodedEntry::Switch(_)
         | DecodedEntry::Marked { .. }
         | DecodedEntry::Unknown => false,

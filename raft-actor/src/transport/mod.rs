@@ -23,7 +23,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::envelope::{Envelope, Forward, ForwardError, ForwardReply};
-use crate::executable::Executable;
 use crate::metrics::Metrics;
 use crate::remedy::Remedy;
 
@@ -175,8 +174,7 @@ pub trait Inbound: Send + Sync {
     }
 
     /// A message arrived from an admitted host. The receiver drops `credit` once it has processed the message, and the
-    /// transport continues to read as credit is returned. It should name the sender's [disk](FlowControlCredit::sent_from) and
-    /// [credentials](FlowControlCredit::sent_with).
+    /// transport continues to read as credit is returned. It should name the sender's [disk](FlowControlCredit::sent_from).
     fn deliver(&self, envelope: Envelope, credit: FlowControlCredit);
 
     /// Reports that messages to `peer` are being lost, because there is no connection or its queue is full.
@@ -233,24 +231,22 @@ impl fmt::Debug for ClientRequest {
 }
 
 /// A received message's share of the transport's flow control. It limits how much a sender may send before the receiver
-/// has processed it. It also names the disk and the executable that have sent the message, so that a transport which wraps another
-/// passes them on.
+/// has processed it. It also names the disk that has sent the message, so that a transport which wraps another passes that on.
 #[derive(Debug, Default)]
 pub struct FlowControlCredit {
     _permit: Option<OwnedSemaphorePermit>,
     pub(crate) sender_disk: Option<DirectoryId>,
-    pub(crate) sender_executable: Option<Executable>,
 }
 
 impl FlowControlCredit {
     /// Creates a credit that limits nothing, for a message whose sender needs no limit.
     pub const fn none() -> Self {
-        Self { _permit: None, sender_disk: None, sender_executable: None }
+        Self { _permit: None, sender_disk: None }
     }
 
     /// Creates a flow-control credit that returns `permit` to its semaphore when it is dropped.
     pub const fn new(permit: OwnedSemaphorePermit) -> Self {
-        Self { _permit: Some(permit), sender_disk: None, sender_executable: None }
+        Self { _permit: Some(permit), sender_disk: None }
     }
 
     /// Names the [data directory](Hello::directory) of the connection on which the message has arrived.
@@ -260,17 +256,6 @@ impl FlowControlCredit {
     #[must_use]
     pub const fn sent_from(mut self, directory: DirectoryId) -> Self {
         self.sender_disk = Some(directory);
-        self
-    }
-
-    /// Names the credentials that the message's connection has presented to [`Inbound::admit_with`]. They show which executable has sent
-    /// the message.
-    ///
-    /// Without this, the message counts for the executable with which its node was last admitted. That is wrong for a late message of a
-    /// node that has restarted with another one.
-    #[must_use]
-    pub fn sent_with(mut self, credentials: &MembershipClaims) -> Self {
-        self.sender_executable = credentials.executable;
         self
     }
 }

@@ -134,23 +134,6 @@ async fn rule_that_panics_at_an_old_command_serves_nothing_after_a_crash() {
 }
 
 #[actix_rt::test]
-async fn member_that_was_down_learns_from_the_others_that_its_build_changes_results() {
-    let data = Data::new();
-    let mut old = data.start::<Till<1>>().await;
-    sums(&old).await;
-    old.stop(3).await;
-    assert_eq!(pay_ten(&old).await, 990);
-    let data = data.crash_after_check(old).await;
-    let new = data.builder().start(Till::<5>::default).await.expect("starts");
-    refusal(new.node(3), FaultCause::Diverged).await;
-    new.shutdown().await;
-
-    let old = data.builder().start(Till::<1>::default).await.expect("starts");
-    wait_until(|| old.node(3).status().cannot_apply.is_none()).await;
-    assert_eq!(sums(&old).await, [(990, true); 3]);
-}
-
-#[actix_rt::test]
 async fn operator_accepts_the_new_results_by_the_name_of_the_old_build() {
     let data = crashed().await;
     let wrong_name = data.builder().accept_replay("12345678").start(Till::<5>::default).await.expect("starts");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use raft_actor::handle::{FaultCause, RepairError, RepairOptions, Repaired};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError};
+use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError, Role};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
@@ -25,13 +25,25 @@ pub(crate) async fn start_with_flaws(
     (builder.start(machine).await.expect("starts"), flaws)
 }
 
-/// Pays ten times in a cluster whose nodes add these amounts to each payment. They make no further mistake, also after a restart.
+pub(crate) async fn let_lead(cluster: &Cluster, id: u64) {
+    let raft = cluster.node(id).with_timeout(PATIENCE);
+    let leads = async || {
+        drop(raft.transfer_leadership(Some(NodeId::new(id))).await);
+        (raft.status().role == Role::Leader).then_some(())
+    };
+    eventually_async("the node leads", leads).await;
+}
+
+/// Pays ten times in a cluster that node 2 leads, and whose nodes add these amounts to each payment. They make no further mistake, also after a restart.
 async fn diverged(builder: LocalClusterBuilder, amounts: [u64; 3]) -> Cluster {
     let (cluster, flaws) = start_with_flaws(builder, amounts).await;
+    let_lead(&cluster, 2).await;
     pay_ten(&cluster).await;
     for (raft, amount) in cluster.running().zip(amounts) {
-        let has_applied =
-            async || raft.read_local(()).await.map_or(Some(()), |(sum, _)| (sum == 1_000 + 10 * amount).then_some(()));
+        let has_applied = async || {
+            let has_sum = raft.read_local(()).await.is_ok_and(|(sum, _)| sum == 1_000 + 10 * amount);
+            (has_sum || raft.status().cannot_apply.is_some()).then_some(())
+        };
         eventually_async("each node applies the payments", has_applied).await;
     }
     flaws.iter().for_each(|flaw| flaw.store(0, Ordering::Relaxed));
@@ -81,16 +93,6 @@ async fn member_serves_again_when_a_check_agrees() {
 }
 
 #[actix_rt::test]
-async fn all_serve_without_a_majority() {
-    let data = Data::new();
-    let cluster = diverged(data.builder(), [1, 2, 3]).await;
-    for raft in cluster.running() {
-        eventually_async("the alert fires", async || (raft.status().diverged.len() == 3).then_some(())).await;
-    }
-    assert_eq!(sums(&cluster).await, [(1_010, true), (1_020, true), (1_030, true)]);
-}
-
-#[actix_rt::test]
 async fn repair_gives_all_members_one_state_and_keeps_the_old_ones_from_a_purge() {
     let data = Data::new();
     let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
@@ -130,35 +132,6 @@ async fn record_that_cannot_be_read_fails_the_start() {
 }
 
 #[actix_rt::test]
-async fn leader_knows_after_a_crash_that_it_has_answered_with_the_state_of_its_snapshot() {
-    let data = Data::new();
-    let unchecked = |data: &Data| data.builder().check_state_every(Duration::ZERO);
-    let (cluster, flaws) = start_with_flaws(unchecked(&data), [0; 3]).await;
-    let leader = cluster.leader().await.with_timeout(PATIENCE);
-    let id = leader.status().node_id.get();
-    let has_stored_answer =
-        || data.state_files(id).iter().any(|(_, bytes)| bytes.windows(6).any(|word| word == b"origin"));
-    // The first command is always stored, until a check confirms it.
-    leader.apply_once(100).await.expect("served");
-    let is_confirmed = async || {
-        drop(leader.admin().check_state().await);
-        (data.has_record(id) && !has_stored_answer()).then_some(())
-    };
-    eventually_async("a check confirms the first payment", is_confirmed).await;
-
-    flaws[id as usize - 1].store(1, Ordering::Relaxed);
-    assert_eq!(leader.apply_once(100).await.expect("served"), 201);
-    leader.admin().snapshot().await.expect("it is taken");
-    eventually_async("the leader stores its answer", async || has_stored_answer().then_some(())).await;
-    let left = data.crash(cluster).await;
-    let (cluster, _) = start_with_flaws(unchecked(&left), [0; 3]).await;
-    let compares_all =
-        async || cluster.leader().await.admin().check_state().await.ok().filter(|check| check.digests.len() == 3);
-    let advice = eventually_async("the members differ", compares_all).await.advice.expect("they differ");
-    assert!(advice.contains("cannot know which state is right"), "{advice}");
-}
-
-#[actix_rt::test]
 async fn unfinished_record_holds_up_no_purge() {
     let data = Data::new();
     let (cluster, _) = start_with_flaws(data.builder().check_state_every(Duration::ZERO), [0; 3]).await;
@@ -185,7 +158,7 @@ async fn member_that_was_absent_gets_the_repair_when_it_returns() {
     let data = Data::new();
     let mut cluster = diverged(data.builder(), [1, 2, 3]).await;
     cluster.stop(3).await;
-    cluster.node(1).with_timeout(PATIENCE).read(()).await.expect("served");
+    cluster.node(2).with_timeout(PATIENCE).read(()).await.expect("served");
     assert!(matches!(repair(&cluster, 1, 2, false).await, Err(RepairError::NeedsForce { .. })));
     let incomplete = repair(&cluster, 1, 2, true).await.expect_err("node 3 lacks the state");
     assert!(incomplete.to_string().contains("node 3 does not answer"), "{incomplete}");
@@ -195,24 +168,13 @@ async fn member_that_was_absent_gets_the_repair_when_it_returns() {
 }
 
 #[actix_rt::test]
-async fn states_without_a_majority_outlive_a_restart_so_that_the_operator_can_choose() {
-    let data = Data::new();
-    let mut cluster = diverged(data.builder(), [1, 2, 3]).await;
-    cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served");
-    cluster.restart(2).await.expect("starts");
-    assert_eq!(only_sums(&cluster).await, [1_010, 1_020, 1_030]);
-}
-
-#[actix_rt::test]
-async fn no_advice_gives_up_a_majority_that_is_partly_absent() {
+async fn stopped_member_needs_force_while_a_voter_is_absent() {
     let data = Data::new();
     let mut cluster = diverged(data.builder(), [1, 0, 0]).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     cluster.stop(3).await;
-    let advice = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served").advice;
-    assert!(advice.as_ref().is_some_and(|text| text.contains("[3]") && !text.contains("repair --from")), "{advice:?}");
     let refused = repair(&cluster, 2, 1, false).await.expect_err("it needs force").to_string();
-    assert!(refused.contains("most voters have another state"), "{refused}");
+    assert!(refused.contains("a check has stopped node 1"), "{refused}");
 }
 
 /// Node 1 has diverged, and leads. It has the last payment only in its snapshot. Node 2 lacks that payment, and node 3 is down.

@@ -6,7 +6,7 @@ use raft_actor::RaftClient;
 use raft_actor::handle::FaultCause;
 use raft_test_support::wait::{eventually_async, wait_until};
 
-use crate::divergence::start_with_flaws;
+use crate::divergence::{let_lead, start_with_flaws};
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
 
 const FIELD: &[u8] = b"is_strict";
@@ -42,6 +42,7 @@ async fn member_that_differs_serves_until_all_have_agreed_once() {
     let data = lenient_group().await;
     let (cluster, flaws) = start_with_flaws(data.builder().check_state_every(Default::default()), [0; 3]).await;
     let admin = cluster.node(2).admin().with_timeout(PATIENCE);
+    let_lead(&cluster, 2).await;
     sums(&cluster).await;
     flaws[0].store(1, Ordering::Relaxed);
     cluster.node(2).with_timeout(PATIENCE).apply_once(100).await.expect("served");
@@ -59,6 +60,7 @@ async fn member_that_differs_serves_until_all_have_agreed_once() {
     .await;
 
     // A load has replaced the flaw of node 1, so only the state of the source can go wrong again.
+    let_lead(&cluster, 3).await;
     flaws[1].store(1, Ordering::Relaxed);
     cluster.node(3).with_timeout(PATIENCE).apply_once(100).await.expect("served");
     drop(cluster.node(3).admin().with_timeout(PATIENCE).check_state().await);

@@ -16,6 +16,8 @@ mod panics_beside_handlers;
 mod renamed_fields;
 mod rooms;
 mod sieve;
+mod site;
 mod support;
 mod switched_maps;
 mod unstable_digests;
+mod verdicts;

@@ -204,7 +204,7 @@ async fn serve_connection(shared: Rc<TransportState>, stream: TcpStream, address
         let listens_at = peer_addresses::announced(&greeting.hello.address, greeting.port, address.ip());
         shared.on_peer_connected(greeting.hello.node, listens_at);
         let reader = ConfirmingReader::new(&mut stream, greeting.receipts);
-        let reason = receive::run(&shared, reader, key, greeting.hello.directory, &greeting.credentials, credit).await;
+        let reason = receive::run(&shared, reader, key, greeting.hello.directory, credit).await;
         shared.counters.increment(reason.count());
         crate::log::debug!(peer = %greeting.hello.node, %address, %reason, "closed");
     } else {

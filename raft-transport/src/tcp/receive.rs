@@ -9,7 +9,7 @@ use raft_actor::NodeId;
 use raft_actor::envelope::Envelope;
 use raft_actor::envelope::codec::{self, DecodeError};
 use raft_actor::internal::frame;
-use raft_actor::transport::{DirectoryId, FlowControlCredit, MembershipClaims};
+use raft_actor::transport::{DirectoryId, FlowControlCredit};
 use tokio::sync::Semaphore;
 use tokio_util::codec::FramedRead;
 
@@ -70,7 +70,6 @@ pub(super) async fn run(
     stream: ConfirmingReader<'_>,
     (peer, lane): (NodeId, ConnectionKind),
     directory: DirectoryId,
-    credentials: &MembershipClaims,
     credit: Arc<Semaphore>,
 ) -> CloseReason {
     let frames = FrameDecoder::new(shared.options.frame_bytes_max);
@@ -94,9 +93,7 @@ pub(super) async fn run(
                 let cost = flow_control_bytes(shared, frame.len(), &envelope);
                 let permit = Arc::clone(&credit).acquire_many_owned(cost).await.expect("a credit is never closed");
                 shared.counters.increment(TcpCounterKind::MessagesIn);
-                shared
-                    .inbound
-                    .deliver(envelope, FlowControlCredit::new(permit).sent_from(directory).sent_with(credentials));
+                shared.inbound.deliver(envelope, FlowControlCredit::new(permit).sent_from(directory));
             }
             Err(error) => {
                 if let Some(reason) = check_frame(shared, error) {

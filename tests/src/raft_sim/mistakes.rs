@@ -1,20 +1,18 @@
 //! The runs of `--mistakes`: the user's code changes between builds, or goes wrong on one member, while workers deliver an outbox.
-//! One kind of operator upgrades, and repairs and purges at will. The other one deploys, rolls back, replaces machines, and obeys advice.
+//! One kind of operator upgrades, and repairs and purges at will. The other one deploys, rolls back, and replaces machines.
 //!
 //! A run has two rounds. In each, clients and the operator work amid faults. Then the faults end, and the members are compared.
 
-mod acknowledged;
-pub(super) mod advice;
 mod chips;
 mod comparison;
 mod deploys;
 mod losses;
 pub(super) mod machines;
-mod obedience;
 mod observer;
 mod operator;
 mod situations;
 mod tills;
+mod verdicts;
 pub(super) mod workers;
 
 use std::time::Duration;
@@ -53,8 +51,8 @@ struct Plan {
     keeps_log: bool,
     /// `None`: the members compare their states soon after each change, as they do by default.
     check_state_every: Option<Duration>,
-    /// Whether the operator rolls back and replaces machines, and repairs only as advised.
-    follows_advice: bool,
+    /// Whether the operator rolls back and replaces machines, and repairs only after the faults.
+    deploys: bool,
     /// The log holds the first state of a till with an outbox in another form, which each build with other fields loads.
     has_workers: bool,
     /// Zero switches the snapshots off.
@@ -64,12 +62,6 @@ struct Plan {
 }
 
 impl Plan {
-    /// Returns whether the two builds give different results for one log. The log has the first state of a group, but not that of an
-    /// entity. So an entity's `Default` is a rule of the command that creates the entity.
-    fn changes_a_rule(self) -> bool {
-        self.mistake == Mistake::Rule || (self.mistake == Mistake::Default && self.has_entities)
-    }
-
     /// Lets one seed in eight rename a field instead. This has its own random numbers, so that it changes no other run.
     fn or_moved_field(self, seed: u64) -> Self {
         let mut chance = SimRng::new(seed ^ u64::from_be_bytes(*b"the key "));
@@ -79,7 +71,7 @@ impl Plan {
         Self {
             mistake: Mistake::Move,
             keeps_log: false,
-            follows_advice: true,
+            deploys: true,
             snapshot_entries: *chance.pick(&[0, 40, 15, 15]),
             accepts_loss: chance.happens(200_000),
             ..self
@@ -96,15 +88,13 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     let mistake =
         *chance.pick(&[Mistake::None, Mistake::Default, Mistake::Rule, Mistake::Rule, Mistake::Flaw, Mistake::Flaw]);
     let keeps_log = mistake == Mistake::None && chance.happens(500_000);
-    // The pinned seeds need this number to be drawn.
-    chance.happens(650_000);
     let plan = Plan {
         mistake,
         has_entities: run.entities,
         tills: if run.entities { chance.between(1..=2) } else { 1 },
         keeps_log,
         check_state_every: chance.happens(200_000).then_some(Duration::from_secs(1)),
-        follows_advice: chance.happens(600_000),
+        deploys: chance.happens(600_000),
         has_workers: !keeps_log && (mistake != Mistake::Default || chance.happens(500_000)),
         snapshot_entries: if keeps_log { 0 } else { *chance.pick(&[0, 0, 15, 40]) },
         accepts_loss: false,
@@ -119,7 +109,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     };
     let cluster = SimCluster::<NoMachine>::of(run.nodes)
         .allow_mixed_builds()
-        .joiners(if plan.follows_advice { SPARES } else { 0 })
+        .joiners(if plan.deploys { SPARES } else { 0 })
         .settings(settings)
         .work_takes_no_time(run.no_time)
         .snapshot_message_bytes_max(*chance.pick(&[1_200, 4_000]));
@@ -128,7 +118,7 @@ pub fn run(run: &RunConfig, traced: bool) -> Result<Report, Box<Failure>> {
     faults
         .retain(|fault| !matches!(fault.kind, FaultKind::BitFlip | FaultKind::WipedDisk | FaultKind::MembershipChange));
     // A deploy is an incident by itself, and faults often leave the members no time to compare their states.
-    if plan.follows_advice && chance.happens(400_000) {
+    if plan.deploys && chance.happens(400_000) {
         faults.clear();
     }
     let outcome = if traced { cluster.traced() } else { cluster }.run_program(run.seed, |world| {
@@ -148,7 +138,7 @@ fn run_rounds(operator: &mut Operator<'_>, faults: &[Fault], round: Duration) ->
     let (first, second) = faults.split_at(faults.partition_point(|fault| u128::from(fault.at_us) < round.as_micros()));
     // A shard whose founder is absent begins at an early revision, and takes a snapshot when that rises. And the observer can tell
     // which till serves only by its bookings.
-    if operator.plan.keeps_log || operator.plan.follows_advice {
+    if operator.plan.keeps_log || operator.plan.deploys {
         (0..operator.plan.tills).try_for_each(|till| operator.probe(till).map(drop))?;
     }
     operator.world.add_faults(first, operator.world.now());
@@ -162,9 +152,9 @@ fn run_rounds(operator: &mut Operator<'_>, faults: &[Fault], round: Duration) ->
 }
 
 fn run_round(operator: &mut Operator<'_>, duration: Duration, is_last: bool) -> Result<(), Violation> {
-    if operator.plan.follows_advice {
+    if operator.plan.deploys {
         operator.deploy_amid_faults(duration)?;
-        operator.settle()?;
+        operator.choose_last_build();
     } else {
         operator.work_amid_faults(duration, is_last)?;
     }

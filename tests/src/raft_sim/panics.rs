@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use raft_actor::HostBuilder;
 use raft_actor::consensus::{NodeId, Settings};
+use raft_actor::handle::FaultCause;
 use raft_simulator::internal::programs::{NoMachine, World};
 use raft_simulator::{Failure, FaultKind, Report, SimCluster, SimRng, Violation};
 
 use super::RunConfig;
-use super::mistakes::advice::{self, Instruction};
 use super::mistakes::machines::{Machines, SPARES};
 use purses::{Ledger, Mailbox, Outcome, Process, has_receipt, panics_in_call};
 
@@ -208,7 +208,7 @@ impl<'a> Operator<'a> {
             } else if loses_disks && self.chance.happens(20_000) && self.world.can_spare(node) {
                 self.replace_machine(node);
             } else if self.chance.happens(30_000) {
-                self.follow_advice(node)?;
+                self.correct_halt(node)?;
             }
             self.pause()?;
         }
@@ -237,16 +237,13 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Does what a member of this server advises that serves nothing. No member ever has a wrong state, so none may ask for a repair.
-    fn follow_advice(&mut self, node: NodeId) -> Result<(), Violation> {
+    /// Starts the corrected build if a member of this server has halted at a panic. Only the old build has those, also in a replay.
+    fn correct_halt(&mut self, node: NodeId) -> Result<(), Violation> {
         let Some(process) = self.seen.borrow().processes.get(&node).and_then(Weak::upgrade) else { return Ok(()) };
         let halt = process.host.admins().into_iter().find_map(|member| member.status().cannot_apply.clone());
         drop(process);
         let Some(halt) = halt else { return Ok(()) };
-        // Only the old build fails in a replay, so the earlier one is the corrected one.
-        let corrects =
-            |its: &Instruction| matches!(its, Instruction::StartCorrectedBuild | Instruction::StartEarlierBuild(_));
-        if advice::read(&halt.reason)?.iter().any(corrects) {
+        if matches!(halt.cause, FaultCause::Panicked | FaultCause::ReplayDiffers) {
             self.install_build(node, true);
         }
         Ok(())

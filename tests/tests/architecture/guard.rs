@@ -9,7 +9,7 @@ use crate::source::find_forbidden_words;
 const GUARD: &str = "raft-actor/src/state_machine/parts/guard";
 const MODULE: &str = "crate::state_machine::parts::guard";
 
-const DECISIONS: &str = "loss_decision origin recorded replay_decision replay_refusal rules start_decision";
+const DECISIONS: &str = "loss_decision recorded replay_decision replay_refusal rules start_decision";
 const TOOLS: &str = "any_state command_comparison development job_keys machine messages nested_actors recent_digests setup survey \
     unstable_digest";
 const RECORD: &str = "record record_writer";

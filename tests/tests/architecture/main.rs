@@ -103,7 +103,7 @@ fn framework_does_not_depend_on_its_transports() {
 }
 
 /// The modules of the framework, from the bottom to the top.
-const MODULE_ORDER: &str = "log text_files revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds host_build envelope observer \
+const MODULE_ORDER: &str = "log text_files revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds host_build envelope verdict observer \
     transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 
@@ -132,13 +132,12 @@ fn modules_use_only_lower_modules() {
 
 /// The files that may have thread-local state: a buffer and a stack that are empty between uses, whether the thread
 /// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
-/// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A model of the
-/// explorer remembers the results of a pure function, and a migration the feeds that it has read. A leader names its executable to the
+/// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A migration
+/// remembers the feeds that it has read. A leader names its executable to the
 /// decoder while it checks commands.
-const THREAD_LOCAL_FILES: [&str; 19] = [
+const THREAD_LOCAL_FILES: [&str; 18] = [
     "raft-actor/src/host_build.rs",
     "raft-actor/src/state_machine/api/dropped_feeds.rs",
-    "raft-actor/explorer/src/models/surviving_state/operator.rs",
     "raft-actor/src/contained_panics.rs",
     "raft-actor/sqlite/src/large_values.rs",
     "tests/src/raft_sim/releases/checks.rs",

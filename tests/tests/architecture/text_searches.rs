@@ -9,9 +9,7 @@ const SEARCHES: &str = "contains starts_with ends_with find rfind matches replac
 const MESSAGES: [&str; 7] = ["error", "message", "reason", "detail", "advice", "why", "to_string()"];
 
 /// The searches that have no value to look at, as the end of a path and the beginning of the argument.
-const ALLOWED: [(&str, &str); 14] = [
-    // This model checks the advice itself, so it reads the text as an operator does. It panics at words that it does not know.
-    ("explorer/src/models/surviving_state/operator.rs", ""),
+const ALLOWED: [(&str, &str); 13] = [
     // A released decoder of commands returns only text. The words come from serde itself.
     ("state_machine/api/variants.rs", "before_name"),
     // Serde names a repeated field only in its text. The words come from serde itself.

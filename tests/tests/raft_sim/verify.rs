@@ -24,12 +24,6 @@ fn complete_scope_exits_with_zero() {
 }
 
 #[test]
-fn known_exceptions_are_counted_and_fail_no_scope() {
-    let (code, report) = report(&["--scope", "survivor_new_member"]);
-    assert_eq!((code, &report["exceptions"]), (Some(0), &json!({ "a new member replays the log by another rule": 9 })));
-}
-
-#[test]
 fn scope_beyond_the_memory_limit_is_incomplete() {
     let (code, out) = raft_verify(&["--scope", "removal", "--memory-mb", "1"]);
     assert!(code == Some(1) && out.contains("out of memory; raise --memory-mb"), "{out}");

@@ -5,10 +5,12 @@
 //! results is closest to what clients have seen, so a repair gives its state to the others.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use futures_util::{StreamExt, stream};
 use raft_actor::handle::{FaultCause, NotCompared, RepairOptions, StateCheck, StateCheckError};
 use raft_actor::{GroupId, RaftAdmin, Status};
@@ -44,14 +46,18 @@ pub(super) async fn restore(slots: &[Arc<NodeSlot>], report: &StatusPrinter) {
 }
 
 async fn restore_group(members: Vec<RaftAdmin>, report: &StatusPrinter) {
-    let Some(check) = compare(&members).await else { return };
+    let found = match select(pin!(compare(&members)), pin!(until_stopped(&members))).await {
+        Either::Left((check, _)) => check.map(|check| (!check.diverged.is_empty(), check.majority)),
+        Either::Right(_) => Some((true, BTreeSet::new())),
+    };
+    let Some((do_differ, majority)) = found else { return };
     let has_halted_member = members.iter().any(|member| is_halted(&member.status()));
-    if check.diverged.is_empty() && !has_halted_member {
+    if !do_differ && !has_halted_member {
         return;
     }
     let rank = |member: &&RaftAdmin| {
         let status = member.status();
-        (status.results_kept_through, check.majority.contains(&status.node_id), Reverse(status.node_id))
+        (status.results_kept_through, majority.contains(&status.node_id), Reverse(status.node_id))
     };
     let Some(source) = members.iter().filter(|member| !is_halted(&member.status())).max_by_key(rank) else { return };
     let node = source.status().node_id;
@@ -65,6 +71,18 @@ async fn restore_group(members: Vec<RaftAdmin>, report: &StatusPrinter) {
             &json!({ "event": "repaired", "group": group, "from": node }),
         ),
         Err(error) => crate::log::warn!(%group, %error, "the nodes differ, and cannot take the state of node {node}"),
+    }
+}
+
+/// Returns when a verdict has stopped all members that apply the log, so that none of them leads a further check.
+async fn until_stopped(members: &[RaftAdmin]) {
+    let is_stopped = |member: &RaftAdmin| {
+        member.status().cannot_apply.as_ref().is_some_and(|fault| fault.cause == FaultCause::Diverged)
+    };
+    while !members.iter().any(is_stopped)
+        || !members.iter().all(|member| is_stopped(member) || is_halted(&member.status()))
+    {
+        sleep(RETRY_AFTER).await;
     }
 }
 

@@ -148,6 +148,10 @@ impl Checker {
         self.known.elections.latest_leader().map(|(term, _)| term).unwrap_or_default()
     }
 
+    pub(crate) fn committed_verdicts(&self) -> Vec<(raft_actor::consensus::LogIndex, Vec<u8>)> {
+        self.known.sessions.committed_verdicts(&self.known.commits)
+    }
+
     pub(crate) fn destroyed_voter(&self) -> Option<NodeId> {
         self.known.destroyed_voter
     }

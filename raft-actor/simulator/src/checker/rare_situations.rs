@@ -263,13 +263,13 @@ situations! {
     mistake_went_back,
     /// A member refused its replay, and the operator accepted the new results.
     mistake_replay_accepted,
-    /// A member differed from a majority, and was asked to serve, to lead and to give a backup.
+    /// A verdict stopped a member, which was then asked to serve, to lead and to give a backup.
     mistake_outvoted,
     /// The members differed, and no state had a majority.
     mistake_left_no_majority,
     /// A repair gave all members the state of one.
     mistake_repaired,
-    /// A forced repair replaced the state of a majority.
+    /// A forced repair gave all members a state that had stopped serving.
     mistake_repaired_against_majority,
     /// A server crashed while members waited for the state of a repair.
     mistake_repair_met_a_crash,
@@ -281,15 +281,15 @@ situations! {
     mistake_rolled_back,
     /// A server joined with an empty disk, and with another build than the one that had applied the log.
     mistake_joined_with_other_build,
-    /// The operator repaired from the member that an advice named.
-    mistake_repaired_as_advised,
-    /// An advice left the source of a repair open, and the operator compared the members with what clients were told.
-    mistake_operator_looked,
-    /// Only some members had all acknowledged results, and the advice led to their state.
-    mistake_advice_kept_results,
+    /// A verdict stopped the members that differed from the leader, while a voter was absent.
+    mistake_left_undecided,
+    /// Most voters agreed against a leader that had answered writes, so all members stopped.
+    mistake_stopped_all,
+    /// A member that had stopped had the leader's state after all.
+    mistake_stop_ended,
     /// The operator looked at a member that served nothing, because it had lost the values of a renamed field.
     mistake_field_was_lost,
-    /// A server with such a member went back to its earlier build, and a read through it was answered.
+    /// Such a server got a build that reads the old name, and a read through it was answered.
     mistake_field_was_found,
     /// The operator gave up the values of a renamed field.
     mistake_loss_accepted,
@@ -361,10 +361,8 @@ situations! {
     replay_of_same_build_accepted,
     /// A snapshot ended the replay of a changed build, and the server then started with another build.
     build_changed_back_after_snapshot,
-    /// Builds with different rules had applied the same writes, and a check said that it could not confirm the majority's state.
-    mixed_builds_left_the_choice,
-    /// The source of an advised repair was wrong, but had replayed its log to the right state before the repair took it.
-    repair_source_corrected_itself,
+    /// Most voters agreed against a leader that had answered no write of its own, and took over.
+    verdict_outvoted_its_leader,
 }
 
 /// The counts of rare situations, and the state that the checker needs to detect them.

@@ -36,6 +36,9 @@ const MAY_OPEN: u8 = 1;
 const KEEP_ALIVE: u8 = 2;
 /// How the name of a session begins whose commands are applied in order.
 const ORDERED: &str = "\0>";
+/// The name of the client as whose keep-alive a verdict is stored, and the size of that header.
+const VERDICT: &str = "\0verdict";
+const VERDICT_HEAD_BYTES: usize = 31 + VERDICT.len();
 /// Limits from `docs/guide/CLIENTS.md#sessions`: number of clients, answers for each client, and total size of all answers.
 /// `ANSWER_BYTES` is the overhead of each answer.
 const CLIENTS_MAX: usize = 65_536;
@@ -113,6 +116,8 @@ pub(super) struct ExpectedSessions {
     refused: BTreeSet<(String, u64)>,
     /// All commands of sessions that any member has written, for the case that the committed log is lost.
     every: BTreeMap<(LogIndex, Term), SessionHeader>,
+    /// What follows the header in each verdict that any member has written.
+    verdicts: BTreeMap<LogPosition, Vec<u8>>,
 }
 
 impl SessionHeader {
@@ -172,11 +177,20 @@ impl ExpectedSessions {
             return;
         }
         if let Some(numbered) = SessionHeader::parse(command) {
+            if numbered.client == VERDICT {
+                self.verdicts.insert(entry.position, command[VERDICT_HEAD_BYTES..].to_vec());
+            }
             if index > self.through {
                 self.written.insert((index, term), numbered.clone());
             }
             self.every.insert((index, term), numbered);
         }
+    }
+
+    /// Returns the committed verdicts, with their indexes.
+    pub(super) fn committed_verdicts(&self, commits: &CommittedLog) -> Vec<(LogIndex, Vec<u8>)> {
+        let committed = self.verdicts.iter().filter(|(position, _)| commits.contains(**position));
+        committed.map(|(position, bytes)| (position.index, bytes.clone())).collect()
     }
 
     /// Processes newly committed entries.

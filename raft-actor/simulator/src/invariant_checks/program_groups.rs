@@ -93,6 +93,7 @@ impl ClusterChecks {
             configurations: checker.configurations().cloned().collect(),
             running: seen.values().copied().collect(),
             committed: checker.committed().index,
+            verdicts: checker.committed_verdicts(),
             led_through: checker.led_through(),
             stored: checker.stored_members(),
             complete: servers.iter().copied().filter(|node| checker.has_lost_nothing(*node)).collect(),

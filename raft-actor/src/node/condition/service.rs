@@ -24,7 +24,7 @@ use crate::handle::{Fault, FaultCause};
 #[derive(Debug)]
 pub(in crate::node) enum Service {
     Serving,
-    /// It applies the log, but a check has found that most voters have another state.
+    /// It applies the log, but the [verdict](crate::verdict) of a check has not named its state.
     Diverged(Box<Fault>),
     /// It has halted before the entry of a repair, and needs the state of that repair's source.
     AwaitsRepair(Box<Fault>),
@@ -276,8 +276,10 @@ impl Service {
     pub(in crate::node) fn passes_queries_on(&self) -> bool {
         match self {
             Self::Serving => false,
+            // If no state has a majority, most callers would find no other node that serves.
+            Self::Diverged(entry) => entry.passes_queries_on,
             // The callers get the fault as their error, so that they turn to another node.
-            Self::Diverged(_) | Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => false,
+            Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => false,
             Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => false,
             // A standby has to answer its callers during a rollout, but its state is stale.
             Self::Standby(_) | Self::TakingCharge | Self::StoppedStandby { .. } => true,

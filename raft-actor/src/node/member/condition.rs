@@ -6,9 +6,10 @@ use super::Member;
 use crate::events::EventKind;
 use crate::handle::{Fault, FaultCause};
 use crate::node::Turn;
+use crate::node::context::Order;
 use crate::node::snapshot_fetch::Fetched;
 use crate::remedy::Remedy;
-use crate::state_machine::guard::GuardNotice;
+use crate::state_machine::guard::{GuardNotice, GuardOrder};
 
 impl Member {
     pub(super) fn on_guard_notice(&mut self, notice: GuardNotice, turn: &mut Turn) {
@@ -17,6 +18,9 @@ impl Member {
                 let cx = context!(self, turn);
                 self.parts.state_checks().begin(cx, index);
             }
+            GuardNotice::AwaitedDigestReady(check) => self.machine.actor.do_send(GuardOrder::ReadDigest(check)),
+            GuardNotice::NeedsCheck => context!(self, turn).order(Order::CheckState),
+            GuardNotice::MustSaveState => self.parts.state_checks().save_state(context!(self, turn)),
             GuardNotice::Diverged(entry) => self.stop_serving(entry, turn),
             GuardNotice::Agrees if self.condition.service.has_diverged() => {
                 let cx = context!(self, turn);
@@ -30,8 +34,6 @@ impl Member {
                 self.parts.new_members().on_replay_ended(meta.position.index);
                 self.parts.snapshots().on_stop_state_adopted(context!(self, turn), *meta);
             }
-            GuardNotice::RefusedReplay(refused) => self.parts.replay_advice().begin(refused),
-            GuardNotice::RefusedLoss { earlier } => self.parts.replay_advice().on_refused_loss(earlier),
             GuardNotice::NeedsSnapshot(index) => {
                 let cx = context!(self, turn);
                 self.parts.snapshot_fetch().fetch_from_any(cx, index);
@@ -74,15 +76,6 @@ impl Member {
         self.status.mark_urgent();
         // If no other member can lead, requests that wait for a leader must fail.
         self.parts.forwarding().retry_soon(cx.now);
-    }
-
-    /// The member still serves nothing for the same cause, but there is another way on.
-    pub(super) fn change_advice(&mut self, entry: Fault) {
-        let node = self.links.streams.node;
-        let group = self.links.streams.group;
-        crate::log::error!(%node, %group, index = %entry.index, remedy = entry.remedy().map(Remedy::logged), "{}", entry.reason);
-        self.change_condition().service.stop_at(entry);
-        self.status.mark_urgent();
     }
 
     /// The state machine has loaded a snapshot that the member has fetched, or that the core has got from the leader.

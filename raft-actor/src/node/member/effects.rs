@@ -83,8 +83,7 @@ impl Member {
             }
             Effect::ReadRefused { id, leader: _ } => reads::retry_refused_reads(cx, &mut self.pending, id),
             Effect::RoleChanged { role, term, leader, noop } => {
-                let leader_executable = leader.and_then(|leader| self.leader_executable.of(term, leader));
-                self.on_role_change(&RoleChange { role, term, leader, leader_executable, noop, now: turn.now }, turn);
+                self.on_role_change(&RoleChange { role, term, leader, noop, now: turn.now }, turn);
             }
             Effect::Halt { violation } => cx.stop(StopReason::Broken { violation: violation.into() }),
         }
@@ -130,6 +129,13 @@ impl Member {
         if first.is_err() && self.proposals.is_supervised {
             self.parts.rehearsals().on_refused();
         }
+        if let (Proposer::Own(OwnEntry::Repair(_) | OwnEntry::Switch(_) | OwnEntry::Verdict(_)), Ok(at)) =
+            (&proposer, &first)
+        {
+            self.parts
+                .state_checks()
+                .on_states_decided(at.index, matches!(proposer, Proposer::Own(OwnEntry::Verdict(_))));
+        }
         match (proposer, first) {
             (Proposer::Callers(waiting), Ok(first)) => self.pending.propose(first, waiting),
             (Proposer::Callers(waiting), Err(failure)) => waiting.fail(failure),
@@ -150,7 +156,8 @@ impl Member {
             (Proposer::Own(OwnEntry::Switch(_)), first) => {
                 self.parts.builds().on_switch_proposed(first.ok().map(|at| at.index))
             }
-            (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_)) | (Proposer::Own(OwnEntry::Date), _) => {}
+            (Proposer::Own(OwnEntry::Time | OwnEntry::Purge(..)), Err(_))
+            | (Proposer::Own(OwnEntry::Date | OwnEntry::Verdict(_)), _) => {}
             (Proposer::Own(OwnEntry::Alarm(due)), first) => {
                 self.parts.machine_alarm().on_proposed(cx, &self.log_time, due, first.is_ok())
             }

@@ -9,7 +9,6 @@ use raft_actor_core::{
 use super::Member;
 use crate::catch_up::LeaderProgress;
 use crate::envelope::{Carried, CompactMessage, Forward, ForwardKind, PeerAnswer, PeerMessage, PeerQuestion};
-use crate::executable::Executable;
 use crate::handle::{ChangeMembership, DirectRequest, StopReason, TakeSnapshotError, TransferLeadership};
 use crate::log_storage::DiskSpaceNotice;
 use crate::node::context::Order;
@@ -146,16 +145,12 @@ impl Member {
         };
         if let Some(objection) = objection {
             return match objection {
-                SenderObjection::NeedsIntroduction => {
-                    self.parts.introductions().hold(cx, from, credit.sender_executable, message)
-                }
+                SenderObjection::NeedsIntroduction => self.parts.introductions().hold(cx, from, message),
                 _ => self.parts.introductions().ask(cx, from),
             };
         }
         match message {
-            PeerMessage::Raft(message) => {
-                self.receive_raft_message(from, credit.sender_executable, message.into(), turn)
-            }
+            PeerMessage::Raft(message) => self.receive_raft_message(from, message.into(), turn),
             PeerMessage::Forward(forward) => self.serve_forward(from, forward, turn),
             PeerMessage::ForwardReply(reply) => {
                 if self.parts.forwarding().awaits_answers(reply.id) {
@@ -246,14 +241,6 @@ impl Member {
             Carried::WaitsToBeAdded | Carried::Ping | Carried::Pong | Carried::Purge(_) => {}
             Carried::Repair(message) => self.on_repair_message(from, *message, turn),
             Carried::Stopping => self.parts.changes().successors.on_stopping(cx, from),
-            Carried::AsksStanding => {
-                let is_unproven = cx.raft.applied() < self.machine.progress.unproven_before();
-                let is_replaying = is_unproven || self.proposals.has_unapplied_noop();
-                self.parts.replay_advice().answer(cx, from, is_replaying && cx.service().applies_entries());
-            }
-            Carried::Standing { serves, standing, needs } => {
-                self.parts.replay_advice().on_answer(cx, from, serves, standing, needs)
-            }
             Carried::Builds { report, commit, wants_answer } => {
                 self.parts.builds().on_report(cx, from, *report, commit, wants_answer)
             }
@@ -273,13 +260,7 @@ impl Member {
         }
     }
 
-    fn receive_raft_message(
-        &mut self,
-        from: NodeId,
-        executable: Option<Executable>,
-        message: RaftMessage,
-        turn: &mut Turn,
-    ) {
+    fn receive_raft_message(&mut self, from: NodeId, message: RaftMessage, turn: &mut Turn) {
         let cx = context!(self, turn);
         match cx.raft.objection_to_message(from, &message) {
             None => {}
@@ -287,7 +268,6 @@ impl Member {
                 return self.parts.introductions().hold(
                     cx,
                     from,
-                    executable,
                     PeerMessage::Raft(CompactMessage::Other(Box::new(message))),
                 );
             }
@@ -299,9 +279,6 @@ impl Member {
                 // The core drops and counts the message. No part may act on it.
                 return cx.input(Input::Received { from, message });
             }
-        }
-        if let (RaftMessage::AppendEntries(append), Some(executable)) = (&message, executable) {
-            self.leader_executable.record(append.term, from, executable);
         }
         if cx.raft.log().last().index.get() <= 1
             && let RaftMessage::AppendEntries(append) = &message

@@ -57,7 +57,6 @@ mod clocks;
 mod condition;
 mod duty;
 mod effects;
-mod leader_executable;
 mod messages;
 mod orders;
 mod prefetch;
@@ -67,7 +66,6 @@ mod repairs;
 mod senders;
 mod work;
 
-use leader_executable::LeaderExecutable;
 pub(super) use prefetch::prefetch_members;
 
 /// A member of a Raft group. It holds what a write needs itself, and everything else behind the one pointer in `parts`.
@@ -86,7 +84,6 @@ pub(super) struct Member {
     leader_has: LogIndex,
     /// The first other leader that this member has heard in this run.
     first_leader: Option<LeaderProgress>,
-    leader_executable: LeaderExecutable,
     proposals: Proposals,
     pending: PendingRequests,
     versions: CommandVersions,
@@ -120,7 +117,6 @@ impl Member {
             space_usage: Arc::default(),
             leader_has: LogIndex::ZERO,
             first_leader: None,
-            leader_executable: LeaderExecutable::default(),
             machine: MachineFeed::new(&setup),
             proposals: Proposals::new(&setup),
             pending: PendingRequests::new(),

@@ -70,7 +70,6 @@ impl Member {
             Order::ReplanSpread => self.parts.leader_spread().replan(),
             Order::SnapshotRequested => self.parts.snapshots().answer_covered_callers(cx),
             Order::CompactThrough(index) => self.parts.snapshots().compact_with_tail(cx, index),
-            Order::Advise(entry) => self.change_advice(*entry),
             Order::SetBuildCondition(builds) => self.set_build_condition(*builds),
             Order::CheckState => self.parts.state_checks().begin_soon(cx, &self.links.handles.queue),
             Order::CompareClocks => self.parts.clock_poll().want_verdict(),
@@ -116,6 +115,7 @@ impl Member {
         cx.wake_group();
         if request.is_read()
             && !request.is_remote()
+            && !cx.service().passes_queries_on()
             && let Some(entry) = cx.service().cannot_apply()
         {
             // No leader can help, because this member would have to answer the read.

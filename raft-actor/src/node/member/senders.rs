@@ -55,11 +55,9 @@ impl Member {
             self.parts.introductions().answer(cx, from);
         }
         while self.stopped.is_none()
-            && let Some((message, executable)) = self.parts.introductions().release(&self.raft, from)
+            && let Some(message) = self.parts.introductions().release(&self.raft, from)
         {
-            let mut credit = FlowControlCredit::none();
-            credit.sender_executable = executable;
-            let held = PeerMessageReceived { from, message, credit };
+            let held = PeerMessageReceived { from, message, credit: FlowControlCredit::none() };
             self.receive(&mut Some(held.into()), turn);
             self.work(turn);
         }

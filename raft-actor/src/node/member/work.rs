@@ -150,7 +150,6 @@ impl Member {
                 | Order::SpreadTo(_)
                 | Order::ReplanSpread
                 | Order::CompactThrough(_)
-                | Order::Advise(_)
                 | Order::SetBuildCondition(_)
                 | Order::CheckState
                 | Order::CompareClocks

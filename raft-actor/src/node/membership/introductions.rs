@@ -15,7 +15,6 @@ use raft_actor_core::{
 
 use super::group_search::GroupSearch;
 use crate::envelope::{Carried, PeerMessage};
-use crate::executable::Executable;
 use crate::handle::{UncountedMember, UncountedReason, advice_on_founders};
 use crate::node::context::PartContext;
 use crate::node::parts::Part;
@@ -47,7 +46,6 @@ pub(crate) trait JoiningHost: Send + Sync {
 /// A message whose sender has yet to introduce itself.
 struct HeldMessage {
     sender: (NodeId, Option<DirectoryId>),
-    executable: Option<Executable>,
     message: PeerMessage,
     until: Time,
 }
@@ -155,27 +153,21 @@ impl Introductions {
     }
 
     /// Keeps a message until its sender has introduced itself. To the core, that is a delay in the network.
-    pub(in crate::node) fn hold(
-        &mut self,
-        cx: &PartContext<'_>,
-        from: NodeId,
-        executable: Option<Executable>,
-        message: PeerMessage,
-    ) {
+    pub(in crate::node) fn hold(&mut self, cx: &PartContext<'_>, from: NodeId, message: PeerMessage) {
         if self.held.len() == HELD_MAX {
             self.held.pop_front();
         }
         let until = cx.now.after(cx.raft.settings().election_timeout_min());
-        self.held.push_back(HeldMessage { sender: (from, cx.raft.disk_of(from)), executable, message, until });
+        self.held.push_back(HeldMessage { sender: (from, cx.raft.disk_of(from)), message, until });
         self.ask(cx, from);
     }
 
-    /// Returns the oldest held message of the present disk of `from` that counts now, with the executable that has sent it.
-    pub(in crate::node) fn release(&mut self, raft: &Raft, from: NodeId) -> Option<(PeerMessage, Option<Executable>)> {
+    /// Returns the oldest held message of the present disk of `from` that counts now.
+    pub(in crate::node) fn release(&mut self, raft: &Raft, from: NodeId) -> Option<PeerMessage> {
         let counts = |held: &HeldMessage| {
             held.sender == (from, raft.disk_of(from)) && objection_to(raft, from, &held.message).is_none()
         };
-        self.held.remove(self.held.iter().position(counts)?).map(|held| (held.message, held.executable))
+        self.held.remove(self.held.iter().position(counts)?).map(|held| held.message)
     }
 
     pub(in crate::node) fn on_host_without_group(&mut self, host: NodeId) {

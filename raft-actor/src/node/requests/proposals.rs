@@ -66,6 +66,7 @@ pub(in crate::node) enum OwnEntry {
     /// The entry of a repair from this member.
     Repair(NodeId),
     Switch(Box<crate::builds::Switch>),
+    Verdict(Box<crate::verdict::Verdict>),
 }
 
 /// Who has to learn whether commands were appended.
@@ -269,6 +270,11 @@ impl Proposals {
             OwnEntry::Purge(through, _) => single(entry::purge_entry(*through)),
             OwnEntry::Repair(source) => single(entry::repair_entry(*source)),
             OwnEntry::Switch(switch) => single(entry::switch_entry(switch)),
+            OwnEntry::Verdict(verdict) => {
+                let mut commands = single(entry::verdict_entry(verdict));
+                log_time.stamp(&mut commands, cx.now, |_, _| {});
+                commands
+            }
             // The entry with the initial state has a time stamp, too.
             OwnEntry::Time => match self.initial_state_if_first(cx, queue, log_time) {
                 // Only the build in charge may pass that entry, and no snapshot might cover it.
@@ -357,7 +363,13 @@ impl Proposals {
                 self.dates.iter_mut().for_each(|dates| dates.on_version_appended(*versions))
             }
             (
-                Proposer::Own(OwnEntry::Date | OwnEntry::Purge(..) | OwnEntry::Repair(_) | OwnEntry::Switch(_)),
+                Proposer::Own(
+                    OwnEntry::Date
+                    | OwnEntry::Purge(..)
+                    | OwnEntry::Repair(_)
+                    | OwnEntry::Switch(_)
+                    | OwnEntry::Verdict(_),
+                ),
                 Ok(_),
             ) => {}
             (Proposer::Callers(_) | Proposer::Rehearsed(_), Err(_)) => self.forget_stamped(log_time),

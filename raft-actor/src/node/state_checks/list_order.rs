@@ -13,7 +13,7 @@ use crate::envelope::{AnyOrderDigest, ListOrder, MemberDigest};
 type Digests = BTreeMap<NodeId, MemberDigest>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum OrderOfLists {
     Counts,
     Varies,
     /// Members differ only in the order, and none has tested its digest.
@@ -22,7 +22,7 @@ pub(super) enum Order {
 
 fn both_hashes(digests: &Digests) -> impl Iterator<Item = (u64, AnyOrderDigest)> {
     digests.values().filter_map(|digest| match *digest {
-        MemberDigest::Ready { hash, any_order, .. } => Some((hash, any_order?)),
+        MemberDigest::Ready(ready) => Some((ready.hash, ready.any_order?)),
         MemberDigest::Pending | MemberDigest::Missing => None,
     })
 }
@@ -34,24 +34,24 @@ pub(super) fn differs_in_order(digests: &Digests) -> bool {
     })
 }
 
-pub(super) fn judge(digests: &Digests) -> Order {
+pub(super) fn judge(digests: &Digests) -> OrderOfLists {
     let has_found = |wanted| both_hashes(digests).any(|(_, any_order)| any_order.order == wanted);
     if has_found(ListOrder::Varies) {
-        Order::Varies
+        OrderOfLists::Varies
     } else if differs_in_order(digests) && !has_found(ListOrder::Stable) {
-        Order::NeedsTest
+        OrderOfLists::NeedsTest
     } else {
-        Order::Counts
+        OrderOfLists::Counts
     }
 }
 
 /// Returns the digests with the hashes that count.
 pub(super) fn to_compare(digests: &Digests) -> Digests {
     let mut compared = digests.clone();
-    if judge(digests) == Order::Varies {
+    if judge(digests) == OrderOfLists::Varies {
         for digest in compared.values_mut() {
-            if let MemberDigest::Ready { hash, any_order: Some(any_order), .. } = digest {
-                *hash = any_order.hash;
+            if let MemberDigest::Ready(ready) = digest {
+                ready.hash = ready.compared_hash(true);
             }
         }
     }
@@ -62,29 +62,27 @@ pub(super) fn to_compare(digests: &Digests) -> Digests {
 mod tests {
     use super::*;
     use crate::envelope::ListOrder::{Stable, Untested, Varies};
-    use crate::envelope::Standing;
+    use crate::envelope::ReadyDigest;
 
     fn digests(members: &[(u64, u64, ListOrder)]) -> Digests {
-        let digests = members.iter().map(|&(hash, any_order, order)| MemberDigest::Ready {
-            build: 1,
-            standing: Standing::default(),
-            hash,
-            any_order: Some(AnyOrderDigest { hash: any_order, order }),
+        let digests = members.iter().map(|&(hash, any_order, order)| {
+            let any_order = Some(AnyOrderDigest { hash: any_order, order });
+            MemberDigest::Ready(ReadyDigest { any_order, ..ReadyDigest::of(1, hash) })
         });
         (1..).map(NodeId::new).zip(digests).collect()
     }
 
     #[test]
     fn difference_in_order_counts_only_after_a_test() {
-        assert_eq!(judge(&digests(&[(1, 7, Untested), (1, 7, Untested), (2, 7, Untested)])), Order::NeedsTest);
-        assert_eq!(judge(&digests(&[(1, 7, Stable), (1, 7, Untested), (2, 7, Stable)])), Order::Counts);
-        assert_eq!(judge(&digests(&[(1, 7, Stable), (1, 7, Varies), (2, 7, Stable)])), Order::Varies);
+        assert_eq!(judge(&digests(&[(1, 7, Untested), (1, 7, Untested), (2, 7, Untested)])), OrderOfLists::NeedsTest);
+        assert_eq!(judge(&digests(&[(1, 7, Stable), (1, 7, Untested), (2, 7, Stable)])), OrderOfLists::Counts);
+        assert_eq!(judge(&digests(&[(1, 7, Stable), (1, 7, Varies), (2, 7, Stable)])), OrderOfLists::Varies);
     }
 
     #[test]
     fn other_values_count_at_once_and_beside_an_order_that_varies() {
-        assert_eq!(judge(&digests(&[(1, 7, Untested), (1, 7, Untested), (2, 8, Untested)])), Order::Counts);
+        assert_eq!(judge(&digests(&[(1, 7, Untested), (1, 7, Untested), (2, 8, Untested)])), OrderOfLists::Counts);
         let compared = to_compare(&digests(&[(1, 7, Varies), (2, 7, Varies), (3, 8, Varies)]));
-        assert_eq!(Vec::from_iter(compared.values().filter_map(|digest| digest.ready())), [(1, 7), (1, 7), (1, 8)]);
+        assert_eq!(Vec::from_iter(compared.values().filter_map(|digest| Some(digest.ready()?.hash))), [7, 7, 8]);
     }
 }

@@ -37,7 +37,7 @@ impl MixedBuilds {
             *self = Self::default();
             return Step::Nothing;
         }
-        let builds = BTreeMap::from_iter(digests.iter().filter_map(|(id, digest)| Some((*id, digest.ready()?.0))));
+        let builds = BTreeMap::from_iter(digests.iter().filter_map(|(id, digest)| Some((*id, digest.ready()?.build))));
         if builds != self.builds {
             *self = Self { builds, since: now, has_warned: false };
         }
@@ -56,15 +56,10 @@ impl MixedBuilds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::envelope::Standing;
+    use crate::envelope::ReadyDigest;
 
     fn check(mixed: &mut MixedBuilds, second: u64, builds: [u64; 3], differs: bool) -> Step {
-        let digests = builds.map(|build| MemberDigest::Ready {
-            build,
-            hash: build,
-            standing: Standing::default(),
-            any_order: None,
-        });
+        let digests = builds.map(|build| MemberDigest::Ready(ReadyDigest::of(build, build)));
         mixed.on_check(Time::from_millis(1_000 * second), &(1..).map(NodeId::new).zip(digests).collect(), differs)
     }
 

@@ -28,7 +28,7 @@ pub(super) struct PromptChecks {
     /// `None` if the operator has chosen an interval, or if there is no digest or no log to replay.
     digests: Option<Arc<RecentDigests>>,
     is_unchecked: bool,
-    /// Whether the last check has to be repeated, and how many were repeated since the last verdict.
+    /// Whether the last check has to be repeated, and how many were repeated since the last one with a result.
     must_repeat: bool,
     repeats: u8,
     /// When the wait for the next check began.
@@ -58,9 +58,9 @@ impl PromptChecks {
     }
 
     /// A member that catches up meets old checks, whose digests the others have forgotten.
-    pub(super) fn on_check_ended(&mut self, has_verdict: bool, misses_digest: bool) {
-        self.repeats = if has_verdict { 0 } else { self.repeats };
-        self.must_repeat = !has_verdict && misses_digest && self.repeats < REPEATS_MAX;
+    pub(super) fn on_check_ended(&mut self, has_result: bool, misses_digest: bool) {
+        self.repeats = if has_result { 0 } else { self.repeats };
+        self.must_repeat = !has_result && misses_digest && self.repeats < REPEATS_MAX;
     }
 
     pub(super) fn on_check(&mut self, now: Time) {

@@ -296,6 +296,7 @@ fn counts_as_command(framed: &[u8]) -> bool {
         | DecodedEntry::Preamble(_)
         | DecodedEntry::Purge { .. }
         | DecodedEntry::Repair { .. }
+        | DecodedEntry::Verdict { .. }
         | DecodedEntry::Marked { .. }
         | DecodedEntry::Unknown => true,
     }

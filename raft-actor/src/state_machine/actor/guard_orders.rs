@@ -20,15 +20,14 @@ impl Handler<GuardOrder> for StateMachineActor {
         let Some(machine) = slot.as_mut() else { return };
         match order {
             GuardOrder::SaveAtStop => {
-                // An earlier attempt may have met a full disk.
-                machine.store_leaders();
                 drop(slot);
                 self.save_at_stop(ctx);
             }
-            GuardOrder::Judged(..) | GuardOrder::Resume(_) if !self.is_node_running() => {}
-            GuardOrder::Judged(index, verdict) => machine.on_verdict(index, verdict),
+            GuardOrder::RecordState(_) | GuardOrder::ReadDigest(_) | GuardOrder::Resume(_)
+                if !self.is_node_running() => {}
+            GuardOrder::RecordState(check) => machine.record_state(check),
+            GuardOrder::ReadDigest(check) => machine.on_digest(check),
             GuardOrder::AllAgree => machine.on_all_agreed(),
-            GuardOrder::MetLeader => machine.store_leaders(),
             GuardOrder::Resume(index) => machine.resume(index),
         }
     }

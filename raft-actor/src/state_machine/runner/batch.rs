@@ -75,7 +75,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     /// Tells the callers that have no answer why the state machine does not serve.
-    fn fail_waiting_callers(&self, replies: &mut BatchReplies<S>) {
+    pub(super) fn fail_waiting_callers(&self, replies: &mut BatchReplies<S>) {
         // A member that has diverged says so, even if it has halted since.
         let divergence = self.guard.get().divergence().map(|entry| entry.failure(true));
         if let Some(failure) = divergence.or_else(|| self.service.refusal()) {

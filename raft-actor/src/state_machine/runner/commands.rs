@@ -39,6 +39,9 @@ impl<S: StateMachine> MachineRunner<S> {
         if self.guard.compares_commands() {
             self.guard.with(|guard| guard.compare_command(&mut self.state, command.bytes))?;
         }
+        if replies.has_callers() {
+            self.guard.before_answer(position.index);
+        }
         replies.reply_to(position.index, outcome);
         Ok(())
     }

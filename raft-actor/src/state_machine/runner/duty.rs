@@ -152,7 +152,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     fn serve_loaded_state(&mut self) {
         self.service = ServiceState::Serving;
-        self.guard.on_charge_taken(self.state.applied());
+        self.guard.on_state_replaced(self.state.applied());
         self.waiters.state_replaced();
         self.tell_node(DutyNotice::IsInCharge);
     }

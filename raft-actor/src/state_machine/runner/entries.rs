@@ -68,6 +68,7 @@ impl<S: StateMachine> MachineRunner<S> {
             DecodedEntry::Date(date) => return self.apply_date(&date),
             DecodedEntry::Purge { through } => return self.apply_purge(through),
             DecodedEntry::Repair { source } => return self.apply_repair(source),
+            DecodedEntry::Verdict { tick, verdict } => return self.apply_verdict(&tick, &verdict, replies),
             DecodedEntry::Switch(switch) => return self.apply_switch(&switch),
             DecodedEntry::Unknown => return Err(EntryError::unknown_entry(index)),
         };

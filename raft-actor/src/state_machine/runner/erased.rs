@@ -16,7 +16,7 @@ use crate::state_machine::parts::alarm;
 use crate::state_machine::parts::alarm::DueAlarm;
 use crate::state_machine::parts::apply_limit::ApplyLimit;
 use crate::state_machine::parts::background::Priority;
-use crate::state_machine::parts::guard::{Guarded, SaveAtStop, StateGuard, Verdict, WriteState};
+use crate::state_machine::parts::guard::{Guarded, SaveAtStop, StateGuard, WriteState};
 use crate::state_machine::parts::saving::SnapshotFuture;
 use crate::state_machine::parts::streaming::StreamedSnapshot;
 use crate::state_machine::parts::supervision::Original;
@@ -83,10 +83,10 @@ pub(crate) trait TypeErasedMachine: Original + Send {
 
     fn service_state(&self) -> &ServiceState;
 
-    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these four.
-    fn on_verdict(&mut self, index: LogIndex, verdict: Verdict);
+    /// See [`GuardOrder`](crate::state_machine::guard::GuardOrder) for these five.
+    fn record_state(&mut self, check: LogIndex);
+    fn on_digest(&mut self, check: LogIndex);
     fn on_all_agreed(&mut self);
-    fn store_leaders(&mut self);
     fn resume(&mut self, index: LogIndex);
     fn freeze_at_stop(&mut self) -> Option<SaveAtStop>;
 
@@ -183,16 +183,16 @@ impl<S: StateMachine> TypeErasedMachine for MachineRunner<S> {
         &self.service
     }
 
-    fn on_verdict(&mut self, index: LogIndex, verdict: Verdict) {
-        self.follow_verdict(index, verdict);
+    fn record_state(&mut self, check: LogIndex) {
+        self.follow_check(check, StateGuard::record_state);
+    }
+
+    fn on_digest(&mut self, check: LogIndex) {
+        self.follow_check(check, StateGuard::on_digest);
     }
 
     fn on_all_agreed(&mut self) {
         self.guard.with(StateGuard::on_all_agreed);
-    }
-
-    fn store_leaders(&mut self) {
-        self.guard.with(StateGuard::store_leaders);
     }
 
     fn resume(&mut self, index: LogIndex) {

@@ -5,11 +5,12 @@ use raft_actor_core::{Entries, LogIndex};
 use super::entry_error::EntryError;
 use super::machine_runner::MachineRunner;
 use super::service_state::ServiceState;
+use crate::callers::Fault;
 use crate::encoding::skipped::take_skipped;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::api::panics::catch_panic;
-use crate::state_machine::parts::guard::{GuardNotice, Guarded, ReplayMode, StateGuard, Verdict};
+use crate::state_machine::parts::guard::{GuardNotice, Guarded, ReplayMode, StateGuard};
 use crate::state_machine::parts::replies::BatchReplies;
 
 impl<S: StateMachine> MachineRunner<S> {
@@ -59,9 +60,10 @@ impl<S: StateMachine> MachineRunner<S> {
         Ok(())
     }
 
-    pub(super) fn follow_verdict(&mut self, index: LogIndex, verdict: Verdict) {
+    /// Lets the guard act on the digest of the check at this index, unless the state machine has halted since.
+    pub(super) fn follow_check(&mut self, index: LogIndex, act: fn(&mut StateGuard, &dyn Guarded, LogIndex)) {
         if self.service.applies_entries() {
-            self.follow_guard(|guard, state| guard.on_verdict(state, index, verdict));
+            self.follow_guard(|guard, state| act(guard, state, index));
         }
     }
 
@@ -83,16 +85,16 @@ impl<S: StateMachine> MachineRunner<S> {
 
     /// Lets the guard do work that may change its judgement of the state. Then stops or resumes serving accordingly.
     pub(super) fn follow_guard<R>(&mut self, work: impl FnOnce(&mut StateGuard, &dyn Guarded) -> R) -> R {
-        let had_diverged = self.guard.get().divergence().is_some();
+        let before = self.guard.get().divergence();
         let result = self.guard.with(|guard| work(guard, &self.state));
-        self.follow_divergence(had_diverged);
+        self.follow_divergence(before.as_ref());
         result
     }
 
-    fn follow_divergence(&mut self, had_diverged: bool) {
+    fn follow_divergence(&mut self, before: Option<&Fault>) {
         let guard = self.guard.get();
         let divergence = guard.divergence();
-        if divergence.is_some() == had_diverged {
+        if divergence.as_ref() == before {
             return;
         }
         if self.service.applies_entries() {

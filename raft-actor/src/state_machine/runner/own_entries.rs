@@ -14,7 +14,8 @@ use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::formats::entry::{DateEntry, PreambleEntry, Tick};
 use crate::state_machine::formats::versions::Versions;
 use crate::state_machine::parts::disk_commits::erase_derived;
-use crate::state_machine::parts::replies::CommandOutcome;
+use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome};
+use crate::verdict::Verdict;
 
 impl<S: StateMachine> MachineRunner<S> {
     /// Moves the log time on. The outcome is `Done`, unless a client has [taken the entry's name](Tick::as_keep_alive). The entry then is
@@ -61,6 +62,23 @@ impl<S: StateMachine> MachineRunner<S> {
             self.guard.begin_check(&mut self.state)?;
         }
         Ok(outcome)
+    }
+
+    /// Stops or resumes serving. The callers of the rest of the batch get no result from a state that has stopped.
+    pub(super) fn apply_verdict(
+        &mut self,
+        tick: &Tick<'_>,
+        verdict: &Verdict,
+        replies: &mut BatchReplies<S>,
+    ) -> Result<(), EntryError> {
+        self.state.sessions.tick(tick);
+        // The operator has chosen the state of an accepted replay for all members.
+        if !self.is_in_accepted_replay() {
+            self.follow_guard(|guard, state| guard.apply_verdict(state, verdict));
+        }
+        self.state.rollbacks.has_diverged = !self.service.serves();
+        self.fail_waiting_callers(replies);
+        Ok(self.state.commit_if_alone()?)
     }
 
     /// Fails if this build does not understand these versions.

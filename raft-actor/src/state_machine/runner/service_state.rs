@@ -12,7 +12,7 @@ use crate::state_machine::parts::migrating::ForeignLoad;
 /// | state | applies entries | answers callers | serves again after |
 /// |---|---|---|---|
 /// | `Serving` | yes | yes | |
-/// | `Diverged` | yes | no | a check that agrees, a repair, or a snapshot |
+/// | `Diverged` | yes | no | a verdict that names its state, a repair, or a snapshot |
 /// | `AwaitsRepair` | no | no | the snapshot of the repair, or the operator's choice of this member's state |
 /// | `Halted` | no | no | a snapshot that covers the entry, or a restart with another build |
 /// | `Standby` | only neutral ones | no | a switch to its build, or a snapshot in which that is in charge |
@@ -20,7 +20,7 @@ use crate::state_machine::parts::migrating::ForeignLoad;
 #[derive(Debug)]
 pub(crate) enum ServiceState {
     Serving,
-    /// A check has found that most voters have another state.
+    /// The [verdict](crate::verdict) of a check has not named its state.
     Diverged(Box<Fault>),
     /// It has stopped before the entry of a repair, or before a command that only another build may apply. The state before that entry is sound.
     AwaitsRepair(Box<Fault>),

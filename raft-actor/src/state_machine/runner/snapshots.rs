@@ -23,6 +23,8 @@ use crate::state_machine::parts::{disk_commits, saving};
 
 const HAS_HALTED: SnapshotError = SnapshotError::Over { reason: "the state machine applies nothing any more" };
 const IS_UNPROVEN: SnapshotError = SnapshotError::Over { reason: "the replay of the log has not been checked yet" };
+const STOP_IS_NOT_STORED: SnapshotError =
+    SnapshotError::Over { reason: "this node cannot record that its state has diverged" };
 
 /// A snapshot that was loaded.
 pub(crate) struct Restored {
@@ -65,8 +67,10 @@ impl<S: StateMachine> MachineRunner<S> {
         if self.is_unproven() {
             return Err(IS_UNPROVEN);
         }
+        if !self.guard.with(StateGuard::ensure_stop_is_stored) {
+            return Err(STOP_IS_NOT_STORED);
+        }
         let frozen = self.state.copy_with(saving::freeze)?;
-        self.guard.with(StateGuard::on_snapshot);
         let snapshots = in_memory.unwrap_or_else(|| self.store_for_own_snapshot());
         let meta = self.state.covered.clone();
         let sessions = self.state.sessions.shared().frozen();
@@ -187,10 +191,6 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         self.service = ServiceState::Serving;
         self.guard.on_state_replaced(position.index);
-        if self.state.sessions.shared().lock().is_unused() {
-            // No command has led to this state, so it repeats no mistake of its source, and counts in a check like the member's own.
-            self.guard.with(|guard| guard.on_state_chosen(position.index));
-        }
         self.follow_charge_of_snapshot(None);
         self.waiters.state_replaced();
         self.publish_state();

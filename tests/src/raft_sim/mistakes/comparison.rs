@@ -2,22 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use raft_actor::Status;
 use raft_actor::consensus::{NodeId, Role};
 use raft_actor::handle::{FaultCause, RepairError};
 use raft_simulator::Violation;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::observer::{NEW_BUILD, observe};
+use super::observer::observe;
 use super::operator::{Operator, TICK};
+use super::require;
 use super::tills::Booking;
-use super::{Mistake, require};
 
 /// Maximum time for each step after the faults.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(60);
 /// Within this time, healthy members have compared their states and recorded the result.
 const AGREED_WITHIN: Duration = Duration::from_secs(3);
+/// The operator chooses a state if no write has succeeded for so many ticks, and the members say why.
+const OUTAGE_TICKS: u32 = 40;
 
 type States = BTreeMap<NodeId, Vec<Booking>>;
 
@@ -30,11 +34,11 @@ impl Operator<'_> {
         for till in 0..self.plan.tills {
             let mut states = self.probe(till)?;
             if !are_equal(&states) {
-                let majority = self.check_divergence(till, &states)?;
+                let serving = self.check_divergence(till, &states)?;
                 if !repairs {
                     return Ok(());
                 }
-                states = self.check_repair(till, &states, &majority)?;
+                states = self.check_repair(till, &states, &serving)?;
             }
             self.wait_for("alarms_end", |operator| {
                 let is_quiet = |node| {
@@ -42,6 +46,9 @@ impl Operator<'_> {
                 };
                 states.keys().copied().all(is_quiet)
             })?;
+            if self.has_correction {
+                self.read_after_correction(till);
+            }
             agreed.extend(states.into_values().next().unwrap_or_default());
         }
         if !is_last_round {
@@ -88,7 +95,9 @@ impl Operator<'_> {
             if old.is_empty() && self.machines.ids().into_iter().all(|node| self.refusal_of(node).is_none()) {
                 return Ok(());
             }
-            old.into_iter().for_each(|node| self.restart_with(node, NEW_BUILD, true));
+            for (node, target) in old.into_iter().zip(self.target.into_iter().cycle()) {
+                self.restart_with(node, target, true);
+            }
             self.wait_until_calm()?;
         }
     }
@@ -102,8 +111,12 @@ impl Operator<'_> {
             let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
             states = operator.machines.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();
             states.retain(|_, bookings| bookings.last().is_some_and(|last| last.id == probe));
-            if states.len() == operator.machines.ids().len() {
+            if states.len() == operator.machines.ids().len() && operator.machines.are_settled() {
                 return true;
+            }
+            operator.continue_replacements();
+            if ticks % OUTAGE_TICKS == OUTAGE_TICKS - 1 {
+                (0..operator.plan.tills).for_each(|till| operator.end_outage(till));
             }
             if ticks.is_multiple_of(8) {
                 operator.answer_refusals();
@@ -126,105 +139,63 @@ impl Operator<'_> {
         Ok(states)
     }
 
-    /// Checks that all members notice the difference, and that exactly the right ones stop serving. Returns the majority that serves.
-    fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
-        let is_common = |bookings| 2 * states.values().filter(|other| *other == bookings).count() > states.len();
-        let (majority, others): (Vec<NodeId>, Vec<NodeId>) = states.keys().partition(|node| is_common(&states[node]));
-        // With two builds, a majority counts only if it has the leader, whose answer to the last probe a client has seen.
-        let leads = |node: &NodeId| self.status(*node, till).is_some_and(|status| status.role == Role::Leader);
-        let counts = self.plan.mistake == Mistake::Flaw || majority.iter().any(leads);
-        let mut majority = if counts { majority } else { Vec::new() };
-        let mut outvoted = if majority.is_empty() { Vec::new() } else { others };
-        if self.leaves_choice_to_operator(till, states, &majority, &outvoted)? {
-            majority.retain(|node| !self.is_refuted(*node, till));
-            outvoted.retain(|node| self.is_out(*node, till));
+    /// Forces a repair from the stopped member with the longest log, if no member that serves can get the whole log.
+    fn end_outage(&mut self, till: u64) {
+        let statuses = Vec::from_iter(self.machines.ids().into_iter().filter_map(|node| self.status(node, till)));
+        let voters = || statuses.iter().filter(|status| status.voters.contains(&status.node_id));
+        let stopped = voters().filter(|status| self.cause(status.node_id, till) == Some(FaultCause::Diverged));
+        let Some(source) =
+            stopped.max_by_key(|status| (status.log_terms.last().map(|first| first.term), status.last_log_index))
+        else {
+            return;
+        };
+        let may_lead = |status: &&Arc<Status>| {
+            let has_entries =
+                status.last_log_index.next() >= source.first_log_index && !self.machines.is_joining(status.node_id);
+            status.cannot_apply.is_none() && has_entries
+        };
+        if !voters().any(|status| may_lead(&status)) {
+            drop(self.repair(till, source.node_id, true, TICK * OUTAGE_TICKS));
         }
-        observe(|seen| seen.counts.mistake_left_no_majority += u64::from(majority.is_empty()));
+    }
+
+    /// Checks that the members notice the difference, and that those with one state serve, or none. Returns these members.
+    fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
+        let mut serving = Vec::new();
         self.wait_for("divergence_is_noticed", |operator| {
-            states.keys().all(|node| {
-                let Some(status) = operator.status(*node, till) else { return false };
-                let cause = status.cannot_apply.as_ref().map(|entry| entry.cause);
-                !status.diverged.is_empty()
-                    && (operator.is_out(*node, till) || !outvoted.contains(node))
-                    && (cause.is_none() || !majority.contains(node))
-            })
+            serving = Vec::from_iter(states.keys().copied().filter(|node| !operator.is_out(*node, till)));
+            let Some(first) = serving.first() else { return true };
+            let has_noticed = |node: &NodeId| {
+                let is_like_first = states[node] == states[first];
+                operator.status(*node, till).is_some_and(|status| {
+                    !status.diverged.is_empty()
+                        && is_like_first == status.cannot_apply.is_none()
+                        && is_like_first == serving.contains(node)
+                })
+            };
+            states.keys().all(has_noticed)
         })?;
-        for node in outvoted {
+        let Some(&healthy) = serving.first() else { return Ok(serving) };
+        for &node in states.keys().filter(|node| !serving.contains(node)) {
             observe(|seen| {
                 seen.server(node).outvoted.insert(till, states[&node].clone());
                 seen.counts.mistake_outvoted += 1;
             });
-            self.check_harmless(node, till, majority[0])?;
+            self.check_harmless(node, till, healthy)?;
             // With a snapshot, the wrong state survives a restart.
             let snapshot = self.spawn(node, async move |shop| shop.member(till)?.snapshot().await.ok());
             if self.plan.tills == 1 && self.complete(snapshot)?.is_some() && self.chance.happens(500_000) {
                 self.restart_with(node, observe(|seen| seen.server(node).installed), false);
                 self.wait_for("cluster_heals", |operator| operator.status(node, till).is_some())?;
-                self.check_harmless(node, till, majority[0])?;
+                self.check_harmless(node, till, healthy)?;
             }
         }
-        Ok(majority)
+        Ok(serving)
     }
 
     fn is_out(&self, node: NodeId, till: u64) -> bool {
         let leads = self.status(node, till).is_some_and(|status| status.role == Role::Leader);
         self.cause(node, till) == Some(FaultCause::Diverged) && !leads
-    }
-
-    /// Returns whether a member is out because a check has preferred the only state that clients had seen.
-    fn is_refuted(&self, node: NodeId, till: u64) -> bool {
-        let problem = self.status(node, till).and_then(|status| status.cannot_apply.clone());
-        self.is_out(node, till) && problem.is_some_and(|entry| entry.reason.contains("clients have seen another state"))
-    }
-
-    /// Returns whether the `minority` still serves or a member of the `majority` does not, and the library says that no check has confirmed
-    /// the majority's state.
-    ///
-    /// After a changed rule, the majority may have applied writes with another build than the one that has answered them. Its members then
-    /// report the same standings, whether or not the minority is a keeper. A keeper must not be outvoted, so this check cannot demand that
-    /// the minority stops. Nor need a member return that a keeper has refuted, only because its snapshot has reached the others before that.
-    /// LIMITS lists this gap, also for the `Default` of an entity, and `mixed_builds_left_the_choice` counts it.
-    ///
-    /// With one build, the same holds only if the majority needs members that may have copied their state. A copy of a flawed state and its source
-    /// are two of three, and report the same standings as a copy of the right state and its source. So neither pair may stop the third.
-    ///
-    /// It also holds if the majority needs a member that has accepted a replay. That member has given up the results that it had, so it is
-    /// unconfirmed, and cannot end a dispute that began while it was halted. Clients may have been told the results of either side. FAULTS lists
-    /// this as "any other case". A majority that is complete without such members gets no excuse. The operator sees no standings, so this
-    /// also excuses such a member beside a confirmed one, in all tills of its server, until the end of the round.
-    ///
-    /// The difference must still be noticed, and a confirmed majority must still stop the minority, which the mutation
-    /// `mistakes_majority_stops_no_member` tests. The tests of `Origin` show that a check does confirm a state.
-    fn leaves_choice_to_operator(
-        &mut self,
-        till: u64,
-        states: &States,
-        majority: &[NodeId],
-        minority: &[NodeId],
-    ) -> Result<bool, Violation> {
-        let is_witness = |node: &&NodeId| {
-            !self.accepted_replays.contains(*node) && !observe(|seen| seen.may_have_copied(**node, &states[*node]))
-        };
-        let lacks_witnesses = 2 * majority.iter().filter(is_witness).count() <= states.len();
-        let has_mixed_rules = self.plan.changes_a_rule();
-        let may_be_in_doubt = has_mixed_rules || (self.plan.mistake == Mistake::Flaw && lacks_witnesses);
-        if !may_be_in_doubt {
-            return Ok(false);
-        }
-        let is_decided = |operator: &Self| {
-            let is_out = |node: &NodeId| operator.is_out(*node, till);
-            minority.iter().all(is_out) && !majority.iter().any(is_out)
-        };
-        let end = self.world.now() + AGREED_WITHIN;
-        while !is_decided(self) && self.world.now() < end {
-            self.pause(TICK)?;
-        }
-        let serving = majority.iter().find(|node| !self.is_out(**node, till));
-        let Some(&serving) = serving.filter(|_| !is_decided(self)) else { return Ok(false) };
-        let check = self.spawn(serving, async move |shop| shop.member(till)?.check_state().await.ok()?.advice);
-        let admits_doubt = self.complete(check)?.is_some_and(|advice| advice.contains("no check has confirmed"));
-        observe(|seen| seen.counts.mixed_builds_left_the_choice += u64::from(admits_doubt && has_mixed_rules));
-        Ok(admits_doubt)
     }
 
     /// Asks an outvoted member to serve, to give a backup, and to lead. The observer sees if it serves.
@@ -242,26 +213,23 @@ impl Operator<'_> {
     }
 
     /// Repairs from any member, and returns the states after that.
-    fn check_repair(&mut self, till: u64, states: &States, majority: &[NodeId]) -> Result<States, Violation> {
-        let source = if majority.is_empty() || self.chance.happens(400_000) { self.any_node() } else { majority[0] };
-        let has_one_build = self.plan.mistake == Mistake::Flaw;
+    fn check_repair(&mut self, till: u64, states: &States, serving: &[NodeId]) -> Result<States, Violation> {
+        let source = if serving.is_empty() || self.chance.happens(400_000) { self.any_node() } else { serving[0] };
         let mut repair = |is_forced| {
             // A member that has just started may not know the leader yet.
-            self.probe(till)?;
+            if !serving.is_empty() {
+                self.probe(till)?;
+            }
             let repair = self.repair(till, source, is_forced, PATIENCE / 2);
             self.complete(repair)
         };
         let mut outcome = repair(false)?;
-        if !majority.is_empty() && !majority.contains(&source) {
+        if !serving.contains(&source) {
             let needs_force = matches!(outcome, Some(Err(RepairError::NeedsForce { .. })));
-            require(needs_force, "majority_needs_force", || format!("n{source} against {majority:?}: {outcome:?}"))?;
+            require(needs_force, "stopped_source_needs_force", || {
+                format!("n{source} against {serving:?}: {outcome:?}")
+            })?;
             observe(|seen| seen.counts.mistake_repaired_against_majority += 1);
-            outcome = repair(true)?;
-        } else if majority.is_empty()
-            && let Some(Err(RepairError::NeedsForce { reason, .. })) = &outcome
-            && (!has_one_build || reason.contains("a check has found") || reason.contains("a majority any more"))
-        {
-            // A check prefers the state that clients have seen, or a majority had outvoted the source before its own members differed.
             outcome = repair(true)?;
         }
         require(matches!(outcome, Some(Ok(()))), "repair_ends", || format!("the repair from n{source}: {outcome:?}"))?;

@@ -4,22 +4,28 @@ use raft_actor::consensus::NodeId;
 use raft_actor::handle::FaultCause;
 use raft_simulator::Violation;
 
-use super::advice::name_to_accept;
-use super::obedience::START_TICKS;
-use super::observer::{NEW_BUILD, observe};
-use super::operator::Operator;
+use super::observer::{CORRECTED_BUILD, NEW_BUILD, observe};
+use super::operator::{Operator, name_to_accept};
 use super::require;
 
+/// How long the operator waits for members to start, and to elect a leader.
+const START_TICKS: u64 = 25;
+
 impl Operator<'_> {
-    /// Returns whether another member or shard serves with the build of this one.
-    pub(super) fn does_build_serve(&self, adviser: NodeId) -> bool {
-        let build_of = |node| observe(|seen| seen.server(node).process.build);
-        let mut alike = self.machines.ids().into_iter().filter(|node| build_of(*node) == build_of(adviser));
-        alike.any(|node| (0..self.plan.tills).any(|till| self.serves(node, till)))
+    /// Gives a server that has lost a field the build that reads both names. All others get it later.
+    pub(super) fn correct_loss(&mut self, node: NodeId) {
+        if let Err(violation) = self.check_files_are_left(node) {
+            observe(|seen| _ = seen.violation.get_or_insert(violation));
+        }
+        if !self.plan.accepts_loss {
+            self.has_correction = true;
+            self.target = Some(CORRECTED_BUILD);
+            self.restart_with(node, CORRECTED_BUILD, false);
+        }
     }
 
     /// Checks that a server has stored no state without its lost values.
-    pub(super) fn check_files_are_left(&self, node: NodeId) -> Result<(), Violation> {
+    fn check_files_are_left(&self, node: NodeId) -> Result<(), Violation> {
         let disk = self.world.disk(node);
         for path in disk.files().into_iter().filter(|path| path.iter().any(|part| part == "snapshots")) {
             let has_loss = disk.with_durable(&path, |file| observe(|seen| seen.has_loss(file))).unwrap_or_default();
@@ -28,17 +34,14 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Reads from each server that has gone back on advice, and is ready. The observer sees whether it has all chips.
-    pub(super) fn read_after_going_back(&mut self) -> Result<(), Violation> {
-        for node in self.machines.ids().into_iter().filter(|node| observe(|seen| seen.server(*node).went_back)) {
-            for till in (0..self.plan.tills).filter(|till| self.serves(node, *till)) {
-                drop(self.spawn(node, async move |shop| {
-                    let is_answered = shop.clients[till as usize].bookings(true).await.is_some();
-                    observe(|seen| seen.counts.mistake_field_was_found += u64::from(is_answered));
-                }));
-            }
+    /// Reads at each server after a correction. The observer sees whether it has all chips.
+    pub(super) fn read_after_correction(&mut self, till: u64) {
+        for node in self.machines.ids() {
+            drop(self.spawn(node, async move |shop| {
+                let is_answered = shop.clients[till as usize].bookings(true).await.is_some();
+                observe(|seen| seen.counts.mistake_field_was_found += u64::from(is_answered));
+            }));
         }
-        self.work_for(1)
     }
 
     /// Ends the faults, gives all servers the new build, and accepts each loss with the value that its member names. The members then

@@ -47,10 +47,6 @@ impl Machines {
         self.in_use.iter().copied().collect()
     }
 
-    pub(in crate::raft_sim) fn is_leaving(&self, node: NodeId) -> bool {
-        self.leaving.is_some_and(|(leaving, _)| leaving == node)
-    }
-
     pub(in crate::raft_sim) fn are_settled(&self) -> bool {
         self.joining.is_empty() && self.leaving.is_none()
     }

@@ -11,6 +11,7 @@ use raft_actor::consensus::{LogIndex, NodeId};
 use raft_simulator::{RareSituationCounts, Violation};
 
 use super::tills::{Booking, Shop, has_receipt};
+use super::verdicts::TillVerdicts;
 use super::{Mistake, Plan, require};
 
 thread_local! {
@@ -41,14 +42,11 @@ pub(super) struct Observer {
     pub(super) is_repairing: bool,
     /// The payments of each till in their order, and how many of them are known to be committed.
     pub(super) order: BTreeMap<u64, (Vec<u64>, usize)>,
-    /// The payments that all members had when they were last equal.
-    agreed: BTreeSet<u64>,
+    pub(super) verdicts: BTreeMap<u64, TillVerdicts>,
     /// The payments after which the states are compared.
     pub(super) probes: BTreeSet<u64>,
     /// The entry of each till's last finished repair.
     pub(super) repaired_at: BTreeMap<u64, u64>,
-    /// The results that clients were told, except for those that a repair has given up.
-    pub(super) told: BTreeSet<Booking>,
     /// The payments whose receipts a worker has got.
     pub(super) delivered: BTreeSet<u64>,
     /// Whether the operator has given up the values of a field on any member. Its snapshots then pass the loss on.
@@ -66,18 +64,16 @@ pub(super) struct Server {
     pub(super) installed: u64,
     /// The build whose results the next start gives up.
     pub(super) accepts: Option<String>,
-    /// Whether an advice has asked for the installed build.
-    pub(super) went_back: bool,
     pub(super) has_flaw: bool,
     pub(super) process: Process,
     /// All results that this server has ever computed.
-    pub(super) computed: BTreeMap<u64, BTreeSet<u64>>,
+    computed: BTreeMap<u64, BTreeSet<u64>>,
     covered: BTreeSet<u64>,
     /// The payments that were acknowledged before this server got its empty disk, and that it has never applied rightly.
     inherited: BTreeSet<u64>,
     /// The last state of each till that was no mere replay, and the build that had it.
-    pub(super) shown: BTreeMap<u64, (u64, Vec<Booking>)>,
-    /// The state of each till that a majority has outvoted.
+    shown: BTreeMap<u64, (u64, Vec<Booking>)>,
+    /// The state of each till that a verdict has stopped.
     pub(super) outvoted: BTreeMap<u64, Vec<Booking>>,
 }
 
@@ -123,8 +119,7 @@ impl Observer {
             order,
             probes,
             repaired_at,
-            agreed: BTreeSet::new(),
-            told: BTreeSet::new(),
+            verdicts: BTreeMap::new(),
             delivered: BTreeSet::new(),
             has_accepted_loss: false,
             encoded_losses: BTreeSet::new(),
@@ -185,7 +180,6 @@ impl Observer {
         let server = self.server(node);
         let is_rollback = server.installed == NEW_BUILD && build == OLD_BUILD;
         server.installed = build;
-        server.went_back = false;
         self.counts.mistake_rolled_back += u64::from(is_rollback);
     }
 
@@ -215,18 +209,8 @@ impl Observer {
             server.covered.extend(bookings.iter().map(|booking| booking.id));
             server.outvoted.clear();
         }
-        self.agreed.extend(bookings.iter().map(|booking| booking.id));
-        self.told.retain(|told| bookings.contains(told));
         self.has_differed = false;
         self.is_repairing = false;
-    }
-
-    /// Returns whether a repair has begun since the members were last equal, or this member has a later result that it has never computed.
-    pub(super) fn may_have_copied(&mut self, node: NodeId, bookings: &[Booking]) -> bool {
-        let bookings = Vec::from_iter(bookings.iter().filter(|booking| !self.agreed.contains(&booking.id)).copied());
-        let computed = &self.server(node).computed;
-        let is_computed = |booking: &Booking| computed.get(&booking.id).is_some_and(|its| its.contains(&booking.cents));
-        !bookings.iter().all(is_computed) || self.is_repairing
     }
 
     pub(super) fn on_applied(&mut self, bookings: &[Booking], is_constructed: bool) {
@@ -302,13 +286,15 @@ impl Observer {
     pub(super) fn on_served(&mut self, bookings: &[Booking]) {
         let node = self.running.get();
         bookings.iter().for_each(|booking| self.check_result(booking));
+        if let Some(last) = bookings.last() {
+            self.verdicts.entry(last.id % self.plan.tills).or_default().on_served(bookings);
+        }
         let is_outvoted = self.server(node).outvoted.values().any(|wrong| bookings.starts_with(wrong));
         self.require(!is_outvoted, "outvoted_member_serves_nothing", || format!("n{node} serves {bookings:?}"));
     }
 
     pub(super) fn on_acknowledged(&mut self, booking: &Booking) {
         self.check_result(booking);
-        self.told.insert(*booking);
         let (order, committed) = self.order.entry(booking.id % self.plan.tills).or_default();
         *committed = order.iter().position(|id| *id == booking.id).map_or(0, |at| at + 1).max(*committed);
     }

@@ -12,7 +12,6 @@ use raft_simulator::internal::programs::World;
 use raft_simulator::{SimRng, Violation};
 use tokio::sync::oneshot;
 
-use super::advice::name_to_accept;
 use super::machines::Machines;
 use super::observer::{NEW_BUILD, OLD_BUILD, Observer, observe};
 use super::tills::{self, MEMO, Shop};
@@ -32,16 +31,13 @@ pub(super) struct Operator<'a> {
     /// Each request in progress holds a clone.
     pub(super) requests: Rc<()>,
     payments: u64,
-    pub(super) is_upgrading: bool,
-    /// Whether an advice has led to a build that keeps the stored name of a field. Each later deploy has that build.
+    /// The build that all servers have to get, once an upgrade has begun.
+    pub(super) target: Option<u64>,
+    /// Whether a loss has led to a build that keeps the stored name of a field. Each later deploy has that build.
     pub(super) has_correction: bool,
     /// The servers that were told to accept a refused replay since the members were last equal.
     pub(super) accepted_replays: BTreeSet<NodeId>,
     pub(super) clients_write: bool,
-    /// Whether the faults of this round have ended.
-    pub(super) is_calm: bool,
-    /// For the description of a failure.
-    pub(super) last_advice: String,
 }
 
 fn failures(disk: &SimDisk) -> u64 {
@@ -93,12 +89,10 @@ impl<'a> Operator<'a> {
             disks,
             requests: Rc::default(),
             payments: 0,
-            is_upgrading: false,
+            target: None,
             has_correction: false,
             accepted_replays: BTreeSet::new(),
             clients_write: false,
-            is_calm: false,
-            last_advice: String::new(),
         }
     }
 
@@ -115,7 +109,9 @@ impl<'a> Operator<'a> {
         let clean_parts = *self.chance.pick(&[0, 500_000, 1_000_000]);
         let repair_parts = if self.plan.keeps_log { 0 } else { *self.chance.pick(&[0, 15_000, 50_000]) };
         for tick in 0..ticks {
-            self.is_upgrading |= tick == upgrade_at && self.plan.mistake != Mistake::Flaw;
+            if tick == upgrade_at && self.plan.mistake != Mistake::Flaw {
+                self.target = Some(NEW_BUILD);
+            }
             let old = self.nodes_to_upgrade();
             for node in &old {
                 if self.chance.happens(restart_parts) {
@@ -157,13 +153,14 @@ impl<'a> Operator<'a> {
         self.world.run_until(duration, |_| observe(|seen| seen.violation.is_some()))?;
         observe(|seen| seen.violation.take()).map_or(Ok(()), Err)?;
         self.count_situations();
+        (0..self.plan.tills).try_for_each(|till| self.check_verdicts(till))?;
         for (node, shop) in self.machines.ids().into_iter().filter_map(|node| Some((node, shop(node)?))) {
             for admin in shop.host.admins() {
                 let till = (0..self.plan.tills)
                     .find(|till| shop.member(*till).is_some_and(|its| its.group() == admin.group()));
                 self.check_alarms(node, till, &admin.status())?;
-                if let Some(till) = till.filter(|_| self.plan.follows_advice) {
-                    self.watch_member(node, till, admin.group(), &admin.status())?;
+                if let Some(till) = till.filter(|_| self.plan.deploys) {
+                    self.watch_member(node, till, admin.group(), &admin.status());
                 }
             }
         }
@@ -176,19 +173,16 @@ impl<'a> Operator<'a> {
     /// entry of its own term (§8), or the leader's message is old. The member is then still in its replay, even if it has applied all
     /// payments, because the state that it has recorded may be that of a later entry. It answers nothing until it has compared that state.
     /// If it did, `on_served` would see that.
-    fn watch_member(&self, node: NodeId, till: u64, group: GroupId, status: &Status) -> Result<(), Violation> {
+    fn watch_member(&self, node: NodeId, till: u64, group: GroupId, status: &Status) {
         let has_replayed = status.last_applied >= self.end_of_replay(node, till, group);
         let term_began = status.log_terms.last().filter(|first| first.term == status.term);
         let knows_commit = term_began.map_or(status.last_log_index, |first| first.index) <= status.commit_index;
         let is_up_to_date = status.leader_id.is_some() && knows_commit && status.last_applied >= status.commit_index;
         match status.cannot_apply.as_ref().map(|entry| entry.cause) {
             None if is_up_to_date && has_replayed => observe(|seen| seen.on_ready(node, till)),
-            Some(FaultCause::Diverged) if observe(|seen| seen.server(node).process.serving.remove(&till)) => {
-                self.check_outvoted(node, till)?;
-            }
+            Some(FaultCause::Diverged) => _ = observe(|seen| seen.server(node).process.serving.remove(&till)),
             None | Some(_) => {}
         }
-        Ok(())
     }
 
     /// Returns an entry beyond which no earlier process of this server has applied the log.
@@ -207,7 +201,12 @@ impl<'a> Operator<'a> {
             let has_reason = match cause {
                 None => true,
                 Some(FaultCause::AwaitsRepair) => !self.plan.keeps_log,
-                Some(FaultCause::Diverged) => has_differed,
+                Some(FaultCause::Diverged) => {
+                    let verdicts = till.and_then(|till| seen.verdicts.get(&till));
+                    verdicts
+                        .zip(cannot_apply.as_ref())
+                        .is_some_and(|(verdicts, fault)| verdicts.may_stop_at(fault.index))
+                }
                 Some(FaultCause::ReplayDiffers) if may_lose_field => process.has_skipped_chips,
                 Some(FaultCause::ReplayDiffers) => {
                     // The build that has computed the results finds its data.
@@ -235,17 +234,6 @@ impl<'a> Operator<'a> {
 
     pub(super) fn cause(&self, node: NodeId, till: u64) -> Option<FaultCause> {
         Some(self.status(node, till)?.cannot_apply.as_ref()?.cause)
-    }
-
-    /// Returns whether a member has been ready, and has not halted since.
-    pub(super) fn serves(&self, node: NodeId, till: u64) -> bool {
-        let is_healthy = self.status(node, till).is_some_and(|status| status.cannot_apply.is_none());
-        is_healthy && observe(|seen| seen.server(node).process.serving.contains(&till))
-    }
-
-    /// Returns whether a member applies the log, which an outvoted one does too.
-    pub(super) fn has_state(&self, node: NodeId, till: u64) -> bool {
-        self.serves(node, till) || self.cause(node, till) == Some(FaultCause::Diverged)
     }
 
     /// Runs a request on a server. The result is dropped if that does not run, or crashes.
@@ -285,7 +273,8 @@ impl<'a> Operator<'a> {
     }
 
     pub(super) fn nodes_to_upgrade(&self) -> Vec<NodeId> {
-        let is_old = |node: &NodeId| self.is_upgrading && observe(|seen| seen.server(*node).installed) == OLD_BUILD;
+        let is_old =
+            |node: &NodeId| self.target.is_some_and(|target| observe(|seen| seen.server(*node).installed) != target);
         self.machines.ids().into_iter().filter(is_old).collect()
     }
 
@@ -310,10 +299,15 @@ impl<'a> Operator<'a> {
         Some(refused_build(&status).map_or((other, None), |(build, name)| (build, Some(name))))
     }
 
-    /// Starts the earlier build on each member whose replay differs, or accepts the new results, whatever the member advises.
+    /// Starts the earlier build on each member whose replay differs, or accepts the new results, whatever the member advises. A member that has
+    /// lost a field gets the build that reads both of its names.
     pub(super) fn answer_refusals(&mut self) {
         for node in self.machines.ids() {
             let Some((earlier, name)) = self.refusal_of(node) else { continue };
+            if self.plan.mistake == Mistake::Move {
+                self.correct_loss(node);
+                continue;
+            }
             let accepts = self.chance.happens(400_000) && name.is_some();
             self.world.note(node, if accepts { "accepts its replay" } else { "goes back" });
             self.accepted_replays.extend(accepts.then_some(node));
@@ -435,4 +429,15 @@ pub(super) fn shop(node: NodeId) -> Option<Rc<Shop>> {
 fn refused_build(status: &Status) -> Option<(u64, String)> {
     let name = name_to_accept(&status.cannot_apply.as_ref()?.reason)?;
     Some((u64::from_str_radix(name.get(..8)?, 16).ok()?, name))
+}
+
+/// Returns the value for `accept_replay` that a text names.
+pub(super) fn name_to_accept(text: &str) -> Option<String> {
+    word_after(text, "accept_replay to ").map(str::to_owned)
+}
+
+pub(super) fn word_after<'a>(text: &'a str, phrase: &str) -> Option<&'a str> {
+    let (_, rest) = text.split_once(phrase)?;
+    let word = rest.split(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '-' | ',')).next()?;
+    Some(word.trim_end_matches(','))
 }

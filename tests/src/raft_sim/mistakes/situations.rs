@@ -4,9 +4,8 @@ use raft_actor::consensus::{LogIndex, NodeId};
 use raft_actor::handle::FaultCause;
 
 use super::Mistake;
-use super::advice::source_of_repair;
 use super::observer::observe;
-use super::operator::Operator;
+use super::operator::{Operator, word_after};
 
 impl Operator<'_> {
     pub(super) fn count_situations(&self) {
@@ -30,6 +29,6 @@ impl Operator<'_> {
     fn awaited_repair(&self, node: NodeId, till: u64) -> Option<(LogIndex, NodeId)> {
         let status = self.status(node, till)?;
         let halt = status.cannot_apply.as_ref().filter(|halt| halt.cause == FaultCause::AwaitsRepair)?;
-        Some((halt.index, source_of_repair(&halt.reason)?))
+        Some((halt.index, NodeId::new(word_after(&halt.reason, "the state of node ")?.parse().ok()?)))
     }
 }

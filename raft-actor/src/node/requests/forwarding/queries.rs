@@ -1,4 +1,4 @@
-//! Forwards the queries of a standby, which has no state to answer them from. The leader treats them like those of a remote client.
+//! Forwards the queries of a member that has no state to answer them from, such as a standby. The leader treats them like those of a remote client.
 
 use bytes::Bytes;
 use raft_actor_core::NodeId;

@@ -14,6 +14,7 @@ use crate::builds::{EntryKind, Switch};
 use crate::encoding::decode_record;
 use crate::history::HistoryId;
 use crate::state_machine::formats::versions::Versions;
+use crate::verdict::Verdict;
 
 /// An entry that the core has given to the state machine. It borrows the entry's bytes.
 ///
@@ -32,6 +33,8 @@ pub(crate) enum DecodedEntry<'a> {
     FirstState { tick: Tick<'a>, encoded: &'a [u8] },
     /// All members take a digest of their state.
     Check(Tick<'a>),
+    /// Only the named state serves from here on.
+    Verdict { tick: Tick<'a>, verdict: Box<Verdict> },
     /// The group uses these versions from here on. `history` names its history, if that has no name yet.
     Version { versions: Versions, history: HistoryId },
     /// The leader gives a database the date, a random seed and its migrations.
@@ -106,6 +109,11 @@ impl<'a> DecodedEntry<'a> {
             tags::FIRST_STATE if !rest.is_empty() => Self::FirstState { tick, encoded: rest },
             tags::OWN_FIRST_STATE => Self::Tick(tick),
             tags::CHECK => Self::Check(tick),
+            tags::VERDICT => match decode_record(rest) {
+                Ok(verdict) => Self::Verdict { tick, verdict },
+                // A leader with an earlier release takes such an entry from a client, and all members must pass it alike.
+                Err(_) => Self::KeepAlive(session),
+            },
             tags::KEY => match CommandKey::read(&entry) {
                 Some((key, bytes)) => Self::Command(Command { bytes, deduplication: Deduplication::Key { key, tick } }),
                 None => Self::KeepAlive(session),
@@ -131,6 +139,7 @@ impl<'a> DecodedEntry<'a> {
             | Self::InitialState { .. }
             | Self::FirstState { .. }
             | Self::Check(_)
+            | Self::Verdict { .. }
             | Self::Version { .. }
             | Self::Preamble(_)
             | Self::Date(_)
@@ -147,6 +156,8 @@ impl<'a> DecodedEntry<'a> {
         match self {
             Self::KeepAlive(_) | Self::Tick(_) | Self::Check(_) => EntryKind::Neutral,
             Self::Switch(switch) => EntryKind::Switch(switch),
+            // A standby could not show that its state is the named one, so it needs a later snapshot.
+            Self::Verdict { .. } => EntryKind::Command,
             Self::Command(_)
             | Self::InitialState { .. }
             | Self::FirstState { .. }
@@ -169,9 +180,11 @@ impl<'a> DecodedEntry<'a> {
                 Deduplication::Key { tick, .. } => Some(tick.as_keep_alive()),
             },
             Self::KeepAlive(session) => Some(*session),
-            Self::Tick(tick) | Self::InitialState { tick, .. } | Self::FirstState { tick, .. } | Self::Check(tick) => {
-                Some(tick.as_keep_alive())
-            }
+            Self::Tick(tick)
+            | Self::InitialState { tick, .. }
+            | Self::FirstState { tick, .. }
+            | Self::Check(tick)
+            | Self::Verdict { tick, .. } => Some(tick.as_keep_alive()),
             Self::Version { .. }
             | Self::Preamble(_)
             | Self::Date(_)

@@ -15,8 +15,8 @@
 //! | 8 | a [switch](crate::builds::Switch), in MessagePack |
 //! | 9 | a [date] and a seed |
 //!
-//! Six kinds are stored as the keep-alive of a client with a reserved name, so that older builds take the time from them and skip the
-//! rest: the five of [`ticks`], and the command with an [idempotency key](keyed). The decoder gives each its own variant, so no other
+//! Seven kinds are stored as the keep-alive of a client with a reserved name, so that older builds take the time from them and skip the
+//! rest: the six of [`ticks`], and the command with an [idempotency key](keyed). The decoder gives each its own variant, so no other
 //! module knows these names.
 //!
 //! Times are in milliseconds, and numbers are little-endian.
@@ -52,4 +52,6 @@ pub(crate) use stamping::{
 };
 #[cfg(test)]
 pub(crate) use tests::{plain, session_of};
-pub(crate) use ticks::{FirstState, REPLY_TO_TICK, TICK_BYTES, Tick, check_entry, initial_state_entry, tick};
+pub(crate) use ticks::{
+    FirstState, REPLY_TO_TICK, TICK_BYTES, Tick, check_entry, initial_state_entry, tick, verdict_entry,
+};

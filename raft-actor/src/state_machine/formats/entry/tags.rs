@@ -13,6 +13,7 @@ pub(super) const DATE: u8 = 9;
 /// The name in an entry that carries only the log time, or also the initial state.
 pub(super) const CLOCK: &str = "\0clock";
 pub(super) const CHECK: &str = "\0check";
+pub(super) const VERDICT: &str = "\0verdict";
 pub(super) const FIRST_STATE: &str = "\0first";
 pub(super) const OWN_FIRST_STATE: &str = "\0own";
 pub(super) const KEY: &str = "\0key";

@@ -132,6 +132,25 @@ fn keep_alive_is_stamped_and_has_no_command() {
     assert_eq!(decode(&out), DecodedEntry::KeepAlive(StampedSession { header, stamp: STAMP }));
 }
 
+#[test]
+fn verdict_has_its_documented_bytes() {
+    let (head, tick) = reserved("\0verdict");
+    let body = b"\x87\xa5check\x09\xa6ruling\xa8Majority\xa4hash\x07\xadignores_order\xc2\xa6source\x02\xa6leader\x01\xa8equal_at\x04";
+    let verdict = crate::verdict::Verdict {
+        check: LogIndex::new(9),
+        ruling: crate::verdict::Ruling::Majority,
+        hash: 7,
+        ignores_order: false,
+        source: NodeId::new(2),
+        leader: NodeId::new(1),
+        equal_at: LogIndex::new(4),
+    };
+    let bytes = [&head[..], body].concat();
+    assert_eq!(verdict_entry(&verdict), bytes);
+    assert_eq!(decode(&bytes), DecodedEntry::Verdict { tick, verdict: Box::new(verdict) });
+    assert_eq!(decode(&head), DecodedEntry::KeepAlive(tick.as_keep_alive()));
+}
+
 /// So builds that do not know these kinds take only the time from them.
 #[test]
 fn tick_check_and_own_first_state_are_stored_as_keep_alives() {
@@ -307,6 +326,9 @@ fn encode(entry: &DecodedEntry<'_>) -> Option<Vec<u8>> {
         DecodedEntry::KeepAlive(_) | DecodedEntry::Tick(_) | DecodedEntry::Check(_) => with_header(KEEP_ALIVE, &[]),
         DecodedEntry::InitialState { saved: rest, .. } | DecodedEntry::FirstState { encoded: rest, .. } => {
             with_header(KEEP_ALIVE, rest)
+        }
+        DecodedEntry::Verdict { verdict, .. } => {
+            with_header(KEEP_ALIVE, &crate::encoding::encode_to_vec(verdict).unwrap())
         }
         DecodedEntry::Version { versions, history } => version_entry(*versions, *history),
         DecodedEntry::Preamble(preamble) => preamble.encode(),

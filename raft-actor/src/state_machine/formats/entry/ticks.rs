@@ -3,22 +3,24 @@
 //! Commands outside of sessions have no time stamp. When enough time has passed since the last stamp, the leader inserts a *tick* before
 //! them. A tick is stored as the keep-alive of a client that does not exist, so that members of all builds take the time from it.
 //!
-//! Four more kinds have this form:
+//! Five more kinds have this form:
 //!
 //! - The tick before a group's first command can end with the [initial state](InitialState), which builds up to version 0.1.1 skip.
 //! - An initial state without an outbox or a feed follows another name, as a [`FirstState`], so that builds up to 0.1.3 skip it, too.
 //! - With a third name, a member says that it keeps a first state of its own.
 //! - At the entry of a *check*, all members take a [digest](crate::Digest) of their state.
+//! - A [verdict](crate::verdict) says which state serves after a check. It needs no revision, for which an absent member could not vote.
 
 use serde::{Deserialize, Serialize};
 
 use super::session::{LeaderStamp, SESSION_HEAD_BYTES, SessionHeader, StampedSession, keep_alive};
 use super::stamping::stamp;
-use super::tags::{CHECK, CLOCK, FIRST_STATE};
+use super::tags::{CHECK, CLOCK, FIRST_STATE, VERDICT};
 use crate::callers::Failure;
 use crate::encoding::{StateHash, decode_record, encode_to_vec};
 use crate::executable::Build;
 use crate::state_machine::api::initial_state::InitialState;
+use crate::verdict::Verdict;
 
 /// Size of an entry that only carries the log time.
 pub(crate) const TICK_BYTES: usize = SESSION_HEAD_BYTES + CLOCK.len();
@@ -60,6 +62,11 @@ pub(crate) fn tick(given: LeaderStamp) -> [u8; TICK_BYTES] {
 /// Creates the entry at which all members take a digest of their state. The leader has to stamp it.
 pub(crate) fn check_entry() -> Vec<u8> {
     named(CHECK)
+}
+
+/// Creates the entry of a verdict. The leader has to stamp it.
+pub(crate) fn verdict_entry(verdict: &Verdict) -> Vec<u8> {
+    [named(VERDICT), encode_to_vec(verdict).expect("a verdict has only what MessagePack can hold")].concat()
 }
 
 /// Creates the entry with this state, if the state can be written into the log. The leader has to stamp it. `digest`: the state

@@ -1,107 +1,156 @@
-//! The state machine's side of a state check: it takes the digests, and acts on the verdict.
+//! The state machine's side of a state check: it takes the digests, and applies the [verdict](crate::verdict).
 
 use std::sync::Arc;
 
 use raft_actor_core::LogIndex;
 
 use super::machine::{Guarded, newest_snapshot_end};
-use super::messages::{GuardNotice, Verdict};
-use super::origin::Origin;
+use super::messages::GuardNotice;
 use super::recent_digests::RecentDigests;
 use super::record::Record;
+use super::recorded::RecordedState;
 use super::setup::GuardSetup;
-use crate::envelope::{Standing, Trust};
+use crate::envelope::{MemberDigest, ReadyDigest, VerdictStatus};
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::parts::background::start_in_background;
+use crate::verdict::{Outcome, Ruling, Verdict};
 
 /// What the checks of this run have found.
 pub(super) struct Checks {
-    /// Checks before this index say nothing of the present state.
-    judged_through: LogIndex,
+    /// The digests through this index are those of another state than the present one.
+    replaced_at: LogIndex,
+    /// The last check whose state was recorded.
+    recorded_at: LogIndex,
+    /// A verdict that the member has reached before its own digest was ready, and the index of its entry.
+    awaited: Option<(LogIndex, Verdict)>,
 }
 
 impl Checks {
     /// `applied`: the last entry of the state that the machine has loaded.
     pub(super) fn new(applied: LogIndex) -> Self {
-        Self { judged_through: applied }
+        Self { replaced_at: applied, recorded_at: applied, awaited: None }
     }
 
     /// The checks through this entry no longer count, because the state was replaced or chosen there.
     pub(super) fn forget(&mut self, through: LogIndex) {
-        self.judged_through = self.judged_through.max(through);
+        *self = Self::new(self.replaced_at.max(through));
     }
 
     /// Begins to compute the digest of the present state, at the entry of a check. Returns whether the check is a new one, because
-    /// no member waits for one that is replayed.
-    pub(super) fn begin(&self, setup: &GuardSetup, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
+    /// no member waits for one that is replayed. `is_replay_compared`: whether a recorded state lies ahead.
+    pub(super) fn begin(
+        &self,
+        setup: &GuardSetup,
+        record: &Record,
+        machine: &mut dyn Guarded,
+        is_replay_compared: bool,
+    ) -> Result<bool, MachineError> {
         let index = machine.covered().position.index;
         let Some(digests) = &setup.digests else { return Ok(false) };
-        let is_replayed = index <= setup.rules.replays_through.index;
-        if is_replayed {
+        let is_new = index > setup.rules.replays_through.index;
+        // After a crash of all members, a verdict would otherwise find none with the named state.
+        let may_meet_verdict = !is_replay_compared && record.heeds_verdict_at(index.next());
+        if !is_new && !may_meet_verdict {
             return Ok(false);
         }
         machine.commit()?;
-        let has_begun = digests.begin(index);
-        setup.notify(GuardNotice::CheckReached(index));
-        if has_begun {
-            compute_digest(setup, Arc::clone(digests), machine);
+        // A member that awaits a digest does not know whether it has stopped, and the leader has to know that.
+        let has_begun = digests.begin(index, self.awaited.is_none());
+        if is_new {
+            setup.notify(GuardNotice::CheckReached(index));
         }
-        Ok(true)
+        if has_begun {
+            compute_digest(setup, Arc::clone(digests), machine, record.verdict_status());
+        }
+        Ok(is_new)
     }
 
-    pub(super) fn on_verdict(
+    /// Records the state that the member had at this check, unless it has stopped.
+    pub(super) fn record_state(
         &mut self,
         setup: &GuardSetup,
         record: &mut Record,
         machine: &dyn Guarded,
-        index: LogIndex,
-        verdict: Verdict,
+        check: LogIndex,
     ) {
-        if index < self.judged_through {
+        if record.stop().is_none() {
+            record.on_agreement(self.take_state(setup, check), newest_snapshot_end(machine));
+        }
+    }
+
+    /// Returns the state at this check, unless it or a later one is recorded already.
+    fn take_state(&mut self, setup: &GuardSetup, check: LogIndex) -> Option<RecordedState> {
+        if check <= self.recorded_at {
+            return None;
+        }
+        self.recorded_at = check;
+        let candidate = setup.digests.as_ref()?.take_candidate(check);
+        // A state on disk has no replay that could be compared.
+        if setup.rules.is_in_memory { candidate } else { None }
+    }
+
+    /// Applies the verdict at the entry `index`.
+    pub(super) fn apply_verdict(
+        &mut self,
+        setup: &GuardSetup,
+        record: &mut Record,
+        machine: &dyn Guarded,
+        (index, verdict): (LogIndex, Verdict),
+    ) {
+        let Some(digests) = &setup.digests else { return };
+        let changes_nothing = verdict.ruling == Ruling::Agrees && record.stop().is_none();
+        if changes_nothing || !record.heeds_verdict_at(index) {
             return;
         }
-        self.judged_through = index;
-        match verdict {
-            // Otherwise the leader of a long upgrade would record nothing, and a new build could change all its answers after a crash.
-            Verdict::Acknowledged if record.diverged().is_none() => record_agreement(setup, record, machine, index),
-            Verdict::Acknowledged => {}
-            Verdict::Agreed(shared) => on_agreement(setup, record, machine, index, shared),
-            Verdict::Unanimous => {
-                record.change_origin(Origin::on_unanimity);
-                on_agreement(setup, record, machine, index, Standing::default());
+        let computed = if verdict.check > self.replaced_at { digests.read_or_await(verdict.check) } else { None };
+        let own = match computed {
+            Some(MemberDigest::Ready(digest)) => Some(digest.compared_hash(verdict.ignores_order)),
+            Some(MemberDigest::Pending | MemberDigest::Missing) => None,
+            None => record.hash_at(verdict.check, verdict.ignores_order),
+        };
+        match verdict.outcome(own, record.stop()) {
+            Outcome::Serves => {
+                self.awaited = None;
+                // A database may lose its last commits, and then has to meet the verdict again.
+                let settled = if setup.rules.is_in_memory { index } else { LogIndex::ZERO };
+                return record.on_named(settled, self.take_state(setup, verdict.check), newest_snapshot_end(machine));
             }
-            Verdict::Refuted(reason) => {
-                record.change_origin(Origin::refute);
-                record.on_divergence(index, reason);
+            Outcome::Stops(stop) => {
+                self.awaited = None;
+                record.on_stopped(index, stop, verdict.explain(own.is_some()));
+                if setup.node.is_some_and(|node| verdict.keeps_state_of(node)) {
+                    setup.notify(GuardNotice::MustSaveState);
+                }
             }
-            Verdict::Outvoted(reason) if record.is_strict() => record.on_divergence(index, reason),
-            // The operator chooses the state to keep. So the member keeps its own across a stop.
-            Verdict::Outvoted(_) | Verdict::Disputed => {
-                record.change_origin(Origin::on_dispute);
-                record.repeat_failed_store();
-            }
+            Outcome::Unchanged => {}
+        }
+        if computed == Some(MemberDigest::Pending) {
+            self.awaited = Some((index, verdict));
+        } else if own.is_none() && verdict.ruling != Ruling::AllStop && verdict.ruling != Ruling::Agrees {
+            setup.notify(GuardNotice::NeedsCheck);
         }
     }
-}
 
-fn on_agreement(setup: &GuardSetup, record: &mut Record, machine: &dyn Guarded, index: LogIndex, shared: Standing) {
-    record.change_origin(|origin| origin.on_agreement(index, shared));
-    if let Some(digests) = &setup.digests
-        && digests.standing().trust == Trust::Refuted
-    {
-        // The members with the right state are absent.
-        return;
+    /// The digest of this check is ready, or has failed.
+    pub(super) fn on_digest(
+        &mut self,
+        setup: &GuardSetup,
+        record: &mut Record,
+        machine: &dyn Guarded,
+        check: LogIndex,
+    ) {
+        if let Some(awaited) = self.awaited.take_if(|(_, verdict)| verdict.check == check) {
+            self.apply_verdict(setup, record, machine, awaited);
+        }
     }
-    record_agreement(setup, record, machine, index);
 }
 
 /// Computes the digest of the present state for a check, on another thread if the member may start one.
-fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn Guarded) {
+fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn Guarded, status: VerdictStatus) {
     let position = machine.covered().position;
     let clock = setup.clock.clone();
     let node = setup.notices.clone();
     let build = setup.rules.build;
-    let standing = digests.standing();
     let began = clock.now();
     let (digest, exists) = machine.digest();
     let pause = clock.now().since(began);
@@ -123,21 +172,15 @@ fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn
             Ok(_) | Err(_) => drop(copy),
         }
         let computed = match (build, hash) {
-            (Some(build), Ok(hash)) => Some((build.number(), hash)),
+            (Some(build), Ok(hash)) => {
+                Some((ReadyDigest { status, ..ReadyDigest::of(build.number(), hash.whole) }, hash))
+            }
             (None, _) | (_, Err(_)) => None,
         };
-        digests.finish(position, computed, standing, is_tested, cost);
+        if digests.finish(position, computed, is_tested, cost) {
+            node.do_send(GuardNotice::AwaitedDigestReady(index));
+        }
         drop(exists);
     };
     if setup.may_start_threads { start_in_background(Box::new(work)) } else { work() }
-}
-
-fn record_agreement(setup: &GuardSetup, record: &mut Record, machine: &dyn Guarded, index: LogIndex) {
-    let candidate = match &setup.digests {
-        Some(digests) => digests.take_candidate(index),
-        None => None,
-    };
-    // A state on disk has no replay that could be compared.
-    let agreed = if setup.rules.is_in_memory { candidate } else { None };
-    record.on_agreement(agreed, newest_snapshot_end(machine));
 }

@@ -21,11 +21,13 @@ pub(crate) struct GuardLink {
     compares_commands: bool,
     /// The term whose commands the guard need not hear of again until it next works, which it does at each check.
     admitted_term: Option<Term>,
+    /// Whether the guard knows of an answer since it last worked.
+    knows_of_answer: bool,
     /// See [`StateGuard::next_comparison`].
     next_comparison: Option<LogIndex>,
     /// Whether the state has changed since the last check.
     is_unchecked: bool,
-    /// Whether the member has started with an unconfirmed state, and has met no check since.
+    /// Whether the member has started after another build, and has met no check since.
     awaits_first_check: bool,
     /// Whether the guard has asked for a snapshot since the last report.
     ends_replay: bool,
@@ -40,9 +42,10 @@ impl GuardLink {
             inherited_through: guard.inherited_log_end(),
             compares_commands: guard.setup().compared_commands().is_some(),
             admitted_term: None,
+            knows_of_answer: false,
             next_comparison: guard.next_comparison(),
             is_unchecked: guard.at_start().is_from_database,
-            awaits_first_check: guard.at_start().is_unconfirmed,
+            awaits_first_check: guard.at_start().follows_mixed_build,
             ends_replay: guard.take_wish_for_snapshot(),
             guard,
         }
@@ -57,6 +60,7 @@ impl GuardLink {
         let _span = self.enter_guard_span();
         let result = work(&mut self.guard);
         self.admitted_term = None;
+        self.knows_of_answer = false;
         self.next_comparison = self.guard.next_comparison();
         self.ends_replay |= self.guard.take_wish_for_snapshot();
         result
@@ -77,6 +81,14 @@ impl GuardLink {
         self.with(|guard| guard.admit_command(position))?;
         self.admitted_term = Some(position.term);
         Ok(())
+    }
+
+    /// Call this before a caller gets the result of the command at this index.
+    #[inline]
+    pub(crate) fn before_answer(&mut self, index: LogIndex) {
+        if !std::mem::replace(&mut self.knows_of_answer, true) {
+            self.guard.on_answer(index);
+        }
     }
 
     /// Notes that a command is about to change the state, and returns the span of the lines that it logs.
@@ -144,16 +156,10 @@ impl GuardLink {
         Ok(())
     }
 
-    /// The machine has loaded the snapshot of another member, which ends at this entry.
+    /// The machine has loaded the snapshot of another member, or has taken charge of its state, which ends at this entry.
     pub(crate) fn on_state_replaced(&mut self, index: LogIndex) {
         self.with(|guard| guard.on_state_replaced(index));
         self.is_unchecked = false;
-    }
-
-    /// A standby has taken charge with its state at this entry. No other build has computed a part of it that clients have not seen.
-    pub(crate) fn on_charge_taken(&mut self, index: LogIndex) {
-        self.on_state_replaced(index);
-        self.with(|guard| guard.on_state_chosen(index));
     }
 
     /// Warns of the fields that this thread has skipped while it applied the entries after `before` and through `applied`.

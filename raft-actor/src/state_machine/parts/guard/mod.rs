@@ -3,12 +3,11 @@
 //! | file | guards against | by |
 //! |---|---|---|
 //! | `first_state` | a changed `Default` | the first state in the log |
-//! | `checks` | an `apply` that is not deterministic | digests, which the members compare; a member that differs serves nothing |
+//! | `checks` | an `apply` that is not deterministic | digests, which the members compare, and the [verdict](crate::verdict) that lets only one state serve |
 //! | `command_comparison` | | a digest after each command, if all members run in one process |
 //! | `replay` | a changed rule | a comparison of each replay with the *recorded states*, on which the members have agreed |
 //! | `at_stop` | | the state of a clean stop, which is loaded only if the replay differs |
 //! | `skipped_fields` | a renamed field | a warning, and a note for the build that reads the field again |
-//! | `origin` | a majority with a changed rule | a note of the builds that have answered the commands in the state |
 //! | `inherited_log` | a changed rule on a database | a snapshot at the first start of another build |
 //! | `lost_fields` | a moved or renamed field | a `survey` of what a loaded state has dropped |
 //! | `job_keys` | a moved or renamed outbox | the variants that the state of another build has applied |
@@ -25,7 +24,6 @@
 // Decisions: pure functions, and the values that they need.
 mod loss_decision;
 mod nested_actors;
-mod origin;
 mod recorded;
 mod replay_decision;
 mod replay_refusal;
@@ -74,14 +72,11 @@ pub use command_comparison::CommandComparison;
 pub(crate) use link::GuardLink;
 pub(crate) use lost_fields::{LossRules, LossWatch};
 pub(crate) use machine::{Guarded, WriteState};
-pub(crate) use messages::{GuardNotice, GuardOrder, Verdict};
+pub(crate) use messages::{GuardNotice, GuardOrder};
 pub(crate) use nested_actors::OwnActors;
-#[cfg(feature = "explore")]
-pub use origin::explored::{ExploredOrigin, ExploredReplay, ExploredStanding};
 pub(crate) use recent_digests::RecentDigests;
 pub(crate) use record::{EarlierStates, RecordFile};
 pub(crate) use replay::ReplayMode;
-pub(crate) use replay_refusal::{RefusedReplay, WayOn};
 pub(crate) use rules::{GuardRules, is_accepted, is_for_development};
 pub(crate) use setup::GuardSetup;
 pub(crate) use start_decision::{FoundRecord, FoundState, GuardStart, SnapshotLoss, StateAtStart};

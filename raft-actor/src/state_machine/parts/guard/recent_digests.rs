@@ -1,19 +1,17 @@
-//! The digests and the origin of a member's state, which its state machine shares with its node.
+//! The digests of a member's state, which its state machine shares with its node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_actor_core::{LogIndex, LogPosition, Term};
+use raft_actor_core::{LogIndex, LogPosition};
 
 use super::any_state::AnyState;
 use super::command_comparison::ComparedCommands;
-use super::origin::Origin;
 use super::recorded::RecordedState;
 use super::unstable_digest::{StabilityTest, warn_of_unstable_digest};
 use crate::encoding::StateHash;
-use crate::envelope::{AnyOrderDigest, ListOrder, MemberDigest, Standing, Trust};
-use crate::executable::Executable;
+use crate::envelope::{AnyOrderDigest, ListOrder, MemberDigest, ReadyDigest};
 
 /// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
 const COMPUTING_MAX: usize = 2;
@@ -37,7 +35,10 @@ struct Digests {
     /// Whether the next check has to test the order of lists, and whether a test has found that it varies.
     wants_order_test: bool,
     has_varying_order: bool,
-    origin: Origin,
+    /// The check whose digest a verdict waits for.
+    awaited: Option<LogIndex>,
+    /// An entry that the member has answered from this state. No check lies between it and the last one that it has answered.
+    answered_at: Option<LogIndex>,
     /// The last check at which all members had one state.
     last_unanimous: LogIndex,
 }
@@ -68,7 +69,7 @@ impl RecentDigests {
         self.compared_commands.as_deref()
     }
 
-    /// Takes the state of the check at this index, because the members have agreed on it.
+    /// Takes the state of the check at this index, to record it.
     pub(super) fn take_candidate(&self, index: LogIndex) -> Option<RecordedState> {
         self.lock().candidates.remove(&index)
     }
@@ -107,41 +108,27 @@ impl RecentDigests {
         }
     }
 
-    /// Gives a state of an earlier run as the one that this build should have had.
-    pub(super) fn recall(&self, recorded: &RecordedState, build: u64) {
-        let standing = Standing::of(Trust::Recalled);
-        let digest = MemberDigest::Ready { build, hash: recorded.hash.whole, standing, any_order: None };
-        self.lock().by_index.insert(recorded.position.index, digest);
-    }
-
-    /// Returns the standing of the present state.
-    pub(crate) fn standing(&self) -> Standing {
-        self.lock().origin.standing()
-    }
-
-    /// Another member leads in this term. `executable` is `None` if it has this member's build. Returns whether there is anything to store.
-    pub(crate) fn note_leader(&self, term: Term, executable: Option<Executable>) -> bool {
-        !self.change_origin(|origin| origin.on_leader(term, executable)).is_default()
-    }
-
-    /// This member leads in this term. Returns whether there is anything to store.
-    pub(crate) fn note_election(&self, term: Term) -> bool {
-        !self.change_origin(|origin| origin.on_elected(term)).is_default()
-    }
-
-    pub(super) fn origin(&self) -> Origin {
-        self.lock().origin
-    }
-
-    /// Returns the origin after the change.
-    pub(super) fn change_origin(&self, change: impl FnOnce(&mut Origin)) -> Origin {
+    /// Like [`at`](Self::at). If the digest is still to come, [`finish`](Self::finish) says that it was awaited.
+    pub(super) fn read_or_await(&self, index: LogIndex) -> Option<MemberDigest> {
         let mut all = self.lock();
-        change(&mut all.origin);
-        all.origin
+        let digest = all.by_index.get(&index).copied();
+        if digest == Some(MemberDigest::Pending) {
+            all.awaited = Some(index);
+        }
+        digest
     }
 
-    /// Records that a digest is being computed. Returns false if too many are.
-    pub(super) fn begin(&self, index: LogIndex) -> bool {
+    /// See [`Evidence::ruling`](crate::verdict::Evidence::ruling).
+    pub(crate) fn answered_at(&self) -> Option<LogIndex> {
+        self.lock().answered_at
+    }
+
+    pub(super) fn set_answered_at(&self, index: Option<LogIndex>) {
+        self.lock().answered_at = index;
+    }
+
+    /// Records that a digest is being computed. Returns false if too many are, or if the member gives none now.
+    pub(super) fn begin(&self, index: LogIndex, gives_digest: bool) -> bool {
         let Digests { by_index, candidates, .. } = &mut *self.lock();
         let oldest_done =
             by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
@@ -152,18 +139,19 @@ impl RecentDigests {
             candidates.remove(&oldest);
         }
         let has_capacity = by_index.values().filter(|digest| **digest == MemberDigest::Pending).count() < COMPUTING_MAX;
-        by_index.insert(index, if has_capacity { MemberDigest::Pending } else { MemberDigest::Missing });
-        has_capacity
+        let has_begun = gives_digest && has_capacity;
+        by_index.insert(index, if has_begun { MemberDigest::Pending } else { MemberDigest::Missing });
+        has_begun
     }
 
+    /// Returns whether a verdict waits for this digest.
     pub(super) fn finish(
         &self,
         position: LogPosition,
-        computed: Option<(u64, StateHash)>,
-        standing: Standing,
+        computed: Option<(ReadyDigest, StateHash)>,
         is_tested: bool,
         cost: Duration,
-    ) {
+    ) -> bool {
         let mut all = self.lock();
         all.cost = if computed.is_some() { Some(cost) } else { None };
         all.steady_cost = cost.min(4 * all.steady_cost.max(Duration::from_millis(1)));
@@ -172,14 +160,14 @@ impl RecentDigests {
             (false, true) => ListOrder::Stable,
             (false, false) => ListOrder::Untested,
         };
-        let Some((build, hash)) = computed else {
-            all.by_index.insert(position.index, MemberDigest::Missing);
-            return;
-        };
-        let any_order = hash.any_order.map(|hash| AnyOrderDigest { hash, order });
-        let digest = MemberDigest::Ready { build, hash: hash.whole, standing, any_order };
-        all.candidates.insert(position.index, RecordedState { position, hash });
+        let mut digest = MemberDigest::Missing;
+        if let Some((ready, hash)) = computed {
+            let any_order = hash.any_order.map(|hash| AnyOrderDigest { hash, order });
+            digest = MemberDigest::Ready(ReadyDigest { any_order, ..ready });
+            all.candidates.insert(position.index, RecordedState { position, hash });
+        }
         all.by_index.insert(position.index, digest);
+        all.awaited == Some(position.index)
     }
 
     fn lock(&self) -> MutexGuard<'_, Digests> {

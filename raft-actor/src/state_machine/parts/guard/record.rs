@@ -10,20 +10,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raft_actor_core::{DirectoryId, LogIndex, LogPosition, Term};
+use raft_actor_core::{DirectoryId, LogIndex, LogPosition};
 use serde::{Deserialize, Serialize};
 
 use super::nested_actors::ActorVersions;
-use super::origin::Origin;
-use super::recent_digests::RecentDigests;
 use super::record_writer::{RecordWriter, WriterOwner};
 use super::recorded::{LoadedSnapshot, RecordedState, add_state};
 use super::rules::name_of_replay;
 use super::setup::GuardSetup;
 use super::start_decision::{DatabaseStart, FirstPhase, GuardStart};
+use crate::envelope::VerdictStatus;
 use crate::executable::{Build, Executable};
 use crate::log_storage::SealedFile;
 use crate::state_machine::formats::snapshots::{SnapshotId, SnapshotStore};
+use crate::verdict::Stop;
 
 mod at_start;
 mod earlier_states;
@@ -43,8 +43,16 @@ struct StateRecord {
     states: Vec<RecordedState>,
     /// The file with the whole of the last recorded state, if the member has stopped cleanly there.
     at_stop: Option<SnapshotId>,
-    /// The check that has found this member apart from a majority, and the message for the operator.
+    /// The last verdict that has stopped this member, and the message for the operator.
     diverged: Option<(LogIndex, String)>,
+    #[serde(default, skip_serializing_if = "Stop::is_default")]
+    stop: Stop,
+    /// A replay passes the verdicts through this entry, because this member's state was named or chosen there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    settled_at: Option<LogIndex>,
+    /// Whether this member may have answered a write from its state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_answered: bool,
     /// Whether the program gives each member a first state of its own, which the one in the log must not replace.
     keeps_first_state: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,8 +60,6 @@ struct StateRecord {
     /// The fields of replayed commands that the build has not read, each with the first entry that may have it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     skipped: BTreeMap<String, LogIndex>,
-    #[serde(default, skip_serializing_if = "Origin::is_default")]
-    origin: Origin,
     #[serde(default, skip_serializing_if = "InheritedLog::is_default")]
     inherited: InheritedLog,
     /// The executable with which this member was last [in charge](crate::builds).
@@ -109,8 +115,6 @@ pub(super) struct Record {
     /// `None` if the member has no data directory.
     file: Option<WriterOwner<StateRecord>>,
     own: Option<Build>,
-    /// Has the present origin of the state, which the node changes too.
-    digests: Option<Arc<RecentDigests>>,
     may_start_threads: bool,
     /// Whether another build than this one may have applied the log before.
     follows_other_build: bool,
@@ -135,7 +139,6 @@ impl Record {
             content,
             file,
             own: setup.rules.build,
-            digests: setup.digests.clone(),
             may_start_threads: setup.may_start_threads,
             follows_other_build: plan.follows_other_build,
             lacks_record: plan.stores_at_first_command,
@@ -143,7 +146,7 @@ impl Record {
             knows_build_in_charge: plan.knows_build_in_charge,
             has_state: plan.has_results,
         };
-        record.share_origin(setup.rules.replays_through.term);
+        record.content.has_answered = plan.has_answered;
         record.content.states.retain(|state| state.position.index > start.applied);
         record.content.is_strict = plan.is_strict;
         let found = record.content.clone();
@@ -176,29 +179,9 @@ impl Record {
         record
     }
 
-    /// Gives the node the origin of the recorded state, as this build sees it. `term`: that of the last entry in the log.
-    fn share_origin(&self, term: Term) {
-        let Some(digests) = &self.digests else { return };
-        let Some(own) = self.own else { return };
-        let StateRecord { build, origin, .. } = self.content;
-        let origin = if build == own {
-            origin
-        } else if build == Build::default() {
-            Origin::unrecorded()
-        } else {
-            origin.for_another_build(build.executable(), own.executable())
-        };
-        digests.change_origin(|shared| *shared = origin.starting_in(term));
-    }
-
     /// Returns whether another build than this one may have applied the log before this run.
     pub(super) fn follows_other_build(&self) -> bool {
         self.follows_other_build
-    }
-
-    /// Returns the build that has computed the hashes of the recorded states.
-    pub(super) fn build(&self) -> Build {
-        self.content.build
     }
 
     /// Returns what the operator gives `accept_replay` to give up the results of that build.
@@ -218,6 +201,35 @@ impl Record {
         self.content.diverged.as_ref()
     }
 
+    /// Returns how a verdict has stopped this member, if one has.
+    pub(super) fn stop(&self) -> Option<Stop> {
+        self.content.diverged.is_some().then_some(self.content.stop)
+    }
+
+    pub(super) fn verdict_status(&self) -> VerdictStatus {
+        match self.stop() {
+            Some(stop) => stop.status(),
+            None if self.content.is_strict => VerdictStatus::Serves,
+            None => VerdictStatus::Exempt,
+        }
+    }
+
+    /// Returns whether a verdict at this entry still says anything of this member. In a replay, it may know a later one.
+    pub(super) fn heeds_verdict_at(&self, index: LogIndex) -> bool {
+        let knows_later_stop = self.diverged().is_some_and(|(stopped_at, _)| *stopped_at > index);
+        self.content.settled_at < Some(index) && !knows_later_stop
+    }
+
+    /// Returns the hash of the recorded state at this entry, if there is one.
+    pub(super) fn hash_at(&self, index: LogIndex, ignores_order: bool) -> Option<u64> {
+        let hash = &self.content.states.iter().find(|state| state.position.index == index)?.hash;
+        Some(hash.any_order.filter(|_| ignores_order).unwrap_or(hash.whole))
+    }
+
+    pub(super) fn has_answered(&self) -> bool {
+        self.content.has_answered
+    }
+
     pub(super) fn is_strict(&self) -> bool {
         self.content.is_strict
     }
@@ -233,10 +245,9 @@ impl Record {
     }
 
     /// The member applies a command that no recorded state covers.
-    pub(super) fn on_command(&mut self, position: LogPosition) {
+    pub(super) fn on_command(&mut self) {
         self.has_state = true;
         self.store_wait_for_switch();
-        self.change_origin(|origin| origin.on_command(position));
         // After a crash before the first check, the next build could not know that another one has answered the commands.
         if std::mem::take(&mut self.lacks_record) {
             self.store_soon();
@@ -251,57 +262,50 @@ impl Record {
         }
     }
 
-    /// Changes the origin of the state, and stores it if a crash must not undo the change.
-    pub(super) fn change_origin(&mut self, change: impl FnOnce(&mut Origin)) {
-        let Some(digests) = &self.digests else { return };
-        let origin = digests.change_origin(change);
-        if origin.has_outdated(&self.content.origin) && self.is_own() {
-            self.content.origin = origin.for_record();
-            self.store_soon();
-        }
-    }
-
-    /// Stores the builds of the leaders that this member has met. After a rollback, the earlier build needs them in its own record.
-    pub(super) fn store_leaders(&mut self) {
-        if self.is_own() {
-            return self.change_origin(|_| {});
-        }
-        let (Some(digests), Some(own), Some(file)) = (&self.digests, self.own, &self.file) else { return };
-        let recorded = self.content.build;
-        if recorded == Build::default() {
-            return;
-        }
-        let origin = self.content.origin.with_leaders_of(recorded.executable(), digests.origin(), own.executable());
-        // The record in memory may have changes that must wait for a checked replay. So change only the origin in the file.
-        let directory = self.content.directory;
-        let with_origin = |stored| StateRecord { directory, origin, ..stored };
-        if origin != self.content.origin && file.writer().amend(with_origin) {
-            self.content.origin = origin;
+    /// The member is about to answer a write. It has to know that after a crash, because its snapshot may keep the result.
+    pub(super) fn on_answer(&mut self) {
+        if !std::mem::replace(&mut self.content.has_answered, true) {
+            self.store();
         }
     }
 
     /// The members have agreed at a check. `agreed`: the state to record. `covered`: the end of the newest snapshot.
     pub(super) fn on_agreement(&mut self, agreed: Option<RecordedState>, covered: LogIndex) {
-        let has_new_state = agreed.is_some();
-        self.content.states.retain(|state| state.position.index > covered);
-        if let Some(agreed) = agreed {
-            add_state(&mut self.content.states, agreed);
-        }
-        if self.content.diverged.take().is_some() {
-            self.store();
-        } else if has_new_state {
+        if self.note_state(agreed, covered) {
             self.store_soon();
         }
     }
 
-    /// The check at this index has found the member apart from a majority. The first such check stays in the record.
-    pub(super) fn on_divergence(&mut self, index: LogIndex, reason: String) {
-        // Otherwise a restart would forget that this member has diverged.
-        self.repeat_failed_store();
-        if self.content.is_strict && self.content.diverged.is_none() {
-            self.content.diverged = Some((index, reason));
-            self.store();
+    /// Returns whether there is a new state.
+    fn note_state(&mut self, state: Option<RecordedState>, covered: LogIndex) -> bool {
+        self.content.states.retain(|state| state.position.index > covered);
+        let Some(state) = state else { return false };
+        add_state(&mut self.content.states, state);
+        true
+    }
+
+    /// A verdict names this member's state. Like [`on_agreement`](Self::on_agreement), but durable at once, because a replay then
+    /// passes the verdicts through `settled`.
+    pub(super) fn on_named(&mut self, settled: LogIndex, named: Option<RecordedState>, covered: LogIndex) {
+        self.note_state(named, covered);
+        self.note_served(settled);
+        self.store();
+    }
+
+    fn note_served(&mut self, settled: LogIndex) {
+        self.content.diverged = None;
+        self.content.stop = Stop::default();
+        if settled > LogIndex::ZERO {
+            self.content.settled_at = self.content.settled_at.max(Some(settled));
         }
+    }
+
+    /// The verdict at this index stops the member. That is durable before a snapshot or a commit can cover the entry.
+    pub(super) fn on_stopped(&mut self, index: LogIndex, stop: Stop, reason: String) {
+        self.content.diverged = Some((index, reason));
+        self.content.stop = stop;
+        self.content.is_strict = true;
+        self.store();
     }
 
     /// All members have had one state, so they are not meant to differ.
@@ -311,18 +315,21 @@ impl Record {
         }
     }
 
-    pub(super) fn repeat_failed_store(&mut self) {
-        if let Some(file) = &self.file
-            && file.writer().has_failed()
-        {
+    /// Returns false if a restart would forget that a verdict has stopped this member, even after a further attempt to store that.
+    pub(super) fn ensure_stop_is_stored(&mut self) -> bool {
+        let is_unstored = |record: &Self| {
+            record.stop().is_some() && record.file.as_ref().is_some_and(|file| file.writer().has_failed())
+        };
+        if is_unstored(self) {
             self.store();
         }
+        !is_unstored(self)
     }
 
-    /// The others take this member's state. Its recorded states stay, because they guard the replay until it has a snapshot.
-    pub(super) fn on_state_chosen(&mut self) {
-        self.change_origin(Origin::on_state_chosen);
-        if self.content.diverged.take().is_some() {
+    /// The others take this member's state at this entry. Its recorded states stay, because they guard the replay until it has a snapshot.
+    pub(super) fn on_state_chosen(&mut self, index: LogIndex) {
+        if let Some((stopped_at, _)) = self.content.diverged {
+            self.note_served(index.max(stopped_at));
             self.store();
         }
     }
@@ -331,14 +338,16 @@ impl Record {
     pub(super) fn on_state_replaced(&mut self, index: LogIndex, refill: Refill) {
         let had_record = !self.content.states.is_empty() || self.content.diverged.is_some();
         self.content.states = Vec::new();
-        self.content.diverged = None;
+        self.note_served(LogIndex::ZERO);
+        // After the loss of a part of the log, this state may be earlier than a verdict that has named the old one.
+        let had_record = self.content.settled_at.take().is_some() || had_record;
+        self.content.has_answered = false;
         match refill {
             // The replay may not have ended, and the next recorded states are those of this build.
             Refill::NotNeeded => self.take_over(),
             Refill::Pending => {}
             Refill::Completed => self.on_database_refilled(index),
         }
-        self.change_origin(|origin| origin.on_state_replaced(index));
         self.forget_stop_state();
         self.has_state = true;
         self.store_wait_for_switch();
@@ -428,28 +437,10 @@ impl Record {
         self.content.inherited.through = through;
     }
 
-    /// The member has stopped cleanly. The next run needs the present standing of the state.
-    pub(super) fn on_stop(&mut self) {
-        if self.has_new_standing() {
-            self.store();
-        }
-    }
-
-    /// The member takes a snapshot. That keeps its results through a crash, so the record has to say whether it has answered with them.
-    pub(super) fn on_snapshot(&mut self) {
-        if self.has_new_standing() {
-            self.store_soon();
-        }
-    }
-
-    fn has_new_standing(&self) -> bool {
-        self.present_origin().standing() != self.content.origin.standing()
-    }
-
     /// Returns the record for the thread that writes the state of the stop. `None` if the member has no data directory.
     pub(super) fn for_stop(&self) -> Option<StopRecord> {
         let writer = Arc::clone(self.file.as_ref()?.writer());
-        Some(StopRecord { content: StateRecord { origin: self.present_origin(), ..self.content.clone() }, writer })
+        Some(StopRecord { content: self.content.clone(), writer })
     }
 
     /// Returns whether this build has taken the record over. Until then, the record stays as the earlier build needs it.
@@ -487,27 +478,18 @@ impl Record {
         }
     }
 
-    fn present_origin(&self) -> Origin {
-        match &self.digests {
-            Some(digests) if self.is_own() => digests.origin().for_record(),
-            Some(_) | None => self.content.origin,
-        }
-    }
-
     /// Returns when the record is durable, or has failed to become so.
-    fn store(&mut self) {
-        self.content.origin = self.present_origin();
+    fn store(&self) {
         if let Some(file) = &self.file {
             file.writer().store(&self.content);
         }
     }
 
     /// Stores the record on another thread, if the member may start one.
-    fn store_soon(&mut self) {
+    fn store_soon(&self) {
         if !self.may_start_threads {
             return self.store();
         }
-        self.content.origin = self.present_origin();
         if let Some(file) = &self.file {
             file.writer().store_soon(&self.content);
         }

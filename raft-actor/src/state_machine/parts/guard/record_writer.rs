@@ -66,17 +66,6 @@ impl<R: SealedFile + Clone + Send + 'static> RecordWriter<R> {
         }
     }
 
-    /// Changes the record that is in the file. Returns whether the file has the change now.
-    pub(super) fn amend(&self, change: impl FnOnce(R) -> R) -> bool {
-        self.write_waiting();
-        match self.files.read_record::<R>() {
-            Ok(Some(stored)) => self.store(&change(stored)),
-            Ok(None) => return false,
-            Err(error) => self.note_outcome(Err(error)),
-        }
-        !self.has_failed()
-    }
-
     /// Returns whether an earlier record was waiting.
     fn replace_waiting(&self, record: &R) -> bool {
         let record = record.clone();

@@ -10,7 +10,7 @@ use crate::state_machine::formats::snapshots::SnapshotId;
 /// Maximum number of recorded states. The last one decides, and the others say where a difference arose.
 const STATES_MAX: usize = 8;
 
-/// The hash of a state on which a majority of the voters has agreed, or with which this member has stopped.
+/// The hash of a state that a check has confirmed, or with which this member has led or stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordedState {
     pub(super) position: LogPosition,

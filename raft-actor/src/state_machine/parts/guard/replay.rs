@@ -1,7 +1,7 @@
 //! Compares a replay of the log with the states that this member has recorded in its earlier runs.
 //!
 //! Only the last recorded state decides, because a difference that later commands have overwritten changes no data. Until the replay has
-//! reached that state, the record only learns of new leaders, and the node takes no snapshot. So the earlier build still finds its data.
+//! reached that state, the record stays as it is, and the node takes no snapshot. So the earlier build still finds its data.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::messages::GuardNotice;
 use super::record::Record;
 use super::recorded::RecordedState;
 use super::replay_decision::{Decision, Findings, WrongEntries, decide};
-use super::replay_refusal::{RefusedReplay, WayOn, WrongReplay};
+use super::replay_refusal::WrongReplay;
 use super::setup::GuardSetup;
 use super::skipped_fields::SkippedFields;
 use super::start_decision::{ComparisonPlan, FirstPhase, unproven_after};
@@ -289,19 +289,14 @@ impl ReplayStep<'_> {
         let (comparison, replayed) = self.compare_with(machine, replay, &last);
         if !self.setup.notices.is_running() {
             // The digest may have been given up. Leave the record to the next run.
-            return Err(self.describe_refusal(machine, replay, None, None).with_advice(WayOn::EarlierBuild));
+            return Err(self.refuse(machine, replay, None, None));
         }
-        let loss = self.losses.examine_replay(self.record, machine, &last, replayed.as_ref(), self.skipped.all());
-        if loss.is_err() && self.record.follows_other_build() {
-            self.setup.notify(GuardNotice::RefusedLoss { earlier: self.record.build().executable() });
-        }
-        loss?;
+        self.losses.examine_replay(self.record, machine, &last, replayed.as_ref(), self.skipped.all())?;
         let mut findings = Findings {
             comparison,
             has_digest: replayed.is_some(),
             may_differ: !self.record.is_strict() && !self.record.follows_other_build(),
             is_accepted: is_replay_accepted(self.setup, self.record),
-            is_rolled_back: replay.plan.is_rolled_back,
             regains_field: self.regained_field(replay).is_some(),
         };
         let mut problem = None;
@@ -323,11 +318,6 @@ impl ReplayStep<'_> {
             }
         }
         let decision = accept_after_edit(&self.setup.rules, decide(findings), machine, replayed.as_ref());
-        if decision == Decision::ContinueAsAccepted {
-            self.record.change_origin(|origin| origin.on_results_changed(last.position.index));
-        } else if decision == Decision::ContinueAfterRollback {
-            self.record.change_origin(|origin| origin.on_rolled_back(last.position.index));
-        }
         self.carry_out(decision, machine, replay, replayed.as_ref(), problem)?;
         Ok(comparison == Comparison::Same)
     }
@@ -358,10 +348,6 @@ impl ReplayStep<'_> {
                 problem,
                 "the replay of the log up to entry {index} cannot be checked: the digest has failed, or \
                 it covers other fields or bytes than in the earlier build"
-            ),
-            Decision::ContinueAfterRollback => crate::log::warn!(
-                "the build that this node has run last has applied {entries} differently. This build has answered these commands, so the \
-                 node continues with its results"
             ),
             Decision::ContinueAsAccepted if self.setup.rules.accepts_any_replay => warn_of_edit(entries, problem),
             Decision::ContinueAsAccepted => crate::log::warn!(
@@ -405,8 +391,7 @@ impl ReplayStep<'_> {
         causes.map(|(name, _)| name).find(|name| !self.skipped.all().contains_key(*name))
     }
 
-    /// Returns why the member halts, and shows the recorded states to the other members. One that was down applies the same entries for
-    /// the first time, so only these digests tell it that its build has changed their results.
+    /// Returns why the member halts.
     fn refuse(
         &self,
         machine: &dyn Guarded,
@@ -414,37 +399,16 @@ impl ReplayStep<'_> {
         failure: Option<&str>,
         problem: Option<String>,
     ) -> Fault {
-        if let Some(digests) = &self.setup.digests
-            && let Some(build) = self.setup.rules.build
-        {
-            let wrong = self.record.states().iter().filter(|state| state.position.index > replay.wrong.right_at);
-            wrong.for_each(|state| digests.recall(state, build.number()));
-        }
-        let refused = self.describe_refusal(machine, replay, failure, problem);
-        let entry = refused.with_advice(WayOn::EarlierBuild);
-        if refused.has_changed_rule() {
-            self.setup.notify(GuardNotice::RefusedReplay(Box::new(refused)));
-        }
-        entry
-    }
-
-    fn describe_refusal(
-        &self,
-        machine: &dyn Guarded,
-        replay: &ReplayProgress,
-        failure: Option<&str>,
-        problem: Option<String>,
-    ) -> RefusedReplay {
-        RefusedReplay::new(WrongReplay {
+        let wrong = WrongReplay {
             index: machine.covered().position.index,
             entries: replay.wrong,
             failure,
             problem,
             follows_other_build: self.record.follows_other_build(),
             regained_field: self.regained_field(replay),
-            earlier: self.record.build().executable(),
             names_to_accept: self.losses.names_to_accept(self.record.name_to_accept()),
-        })
+        };
+        wrong.refusal()
     }
 }
 

@@ -32,9 +32,6 @@ pub(super) struct Findings {
     pub(super) may_differ: bool,
     /// Whether the operator has given up the earlier results.
     pub(super) is_accepted: bool,
-    /// Whether the member has returned to the build that has answered the commands. The recorded state is then one that no client was
-    /// given, and the replay is the right one.
-    pub(super) is_rolled_back: bool,
     /// Whether this build reads a field of the replayed commands that the earlier build has skipped.
     pub(super) regains_field: bool,
 }
@@ -47,8 +44,6 @@ pub(super) enum Decision {
     Refuse,
     /// Continue with a warning, because nothing proves a difference.
     ContinueUnchecked,
-    /// Continue with a warning, because the replay has undone what the other build had computed.
-    ContinueAfterRollback,
     /// Continue with a warning, because the operator has accepted the difference.
     ContinueAsAccepted,
     /// Continue with a warning, because the program may store what differs from run to run.
@@ -57,8 +52,7 @@ pub(super) enum Decision {
 
 impl Findings {
     fn must_keep_results(self) -> bool {
-        let are_given_up = self.is_accepted || self.is_rolled_back;
-        self.has_digest && !are_given_up
+        self.has_digest && !self.is_accepted
     }
 
     /// Returns whether the member should continue from the state of its last stop. Only if it cannot, [`decide`] says how to go on.
@@ -76,7 +70,6 @@ impl Findings {
 pub(super) fn decide(findings: Findings) -> Decision {
     match findings.comparison {
         Comparison::Same => Decision::Continue,
-        Comparison::Differs if findings.is_rolled_back => Decision::ContinueAfterRollback,
         Comparison::Differs if findings.is_accepted => Decision::ContinueAsAccepted,
         Comparison::Differs if findings.may_differ => Decision::ContinueLeniently,
         Comparison::Differs => Decision::Refuse,
@@ -95,7 +88,6 @@ mod tests {
         has_digest: true,
         may_differ: false,
         is_accepted: false,
-        is_rolled_back: false,
         regains_field: false,
     };
     const UNKNOWN: Findings = Findings { comparison: Comparison::Unknown, ..DIFFERS };
@@ -128,11 +120,6 @@ mod tests {
     #[test]
     fn lenient_member_prefers_the_state_of_its_stop_but_does_not_halt() {
         assert_eq!(judge(Findings { may_differ: true, ..DIFFERS }), (true, Decision::ContinueLeniently));
-    }
-
-    #[test]
-    fn rollback_keeps_the_replay() {
-        assert_eq!(judge(Findings { is_rolled_back: true, ..DIFFERS }), (false, Decision::ContinueAfterRollback));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use raft_actor_core::{LogIndex, LogPosition};
 
 use crate::callers::{Fault, FaultCause};
 use crate::executable::Build;
+use crate::verdict::Stop;
 
 /// The rules of one run. They do not change while the member runs.
 #[derive(Debug, Clone, Default)]
@@ -39,13 +40,14 @@ impl GuardRules {
         is_accepted(self.accepts_replay_of.as_deref(), name)
     }
 
-    /// Returns why the member must not serve, if a check has found it apart from a majority. `diverged`: that check, and its message.
-    pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>) -> Option<Fault> {
+    /// Returns why the member must not serve, if a verdict has stopped it. `diverged`: the entry of that verdict, and its message.
+    pub(super) fn divergence(&self, diverged: Option<&(LogIndex, String)>, stop: Stop) -> Option<Fault> {
         let (index, reason) = diverged?;
         if !self.has_digest {
             return None;
         }
-        Some(Fault::new(FaultCause::Diverged, *index, reason.as_str()))
+        let fault = Fault::new(FaultCause::Diverged, *index, reason.as_str());
+        Some(Fault { passes_queries_on: stop == Stop::PassesOn, ..fault })
     }
 }
 

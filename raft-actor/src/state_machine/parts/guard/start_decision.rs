@@ -2,11 +2,11 @@
 
 use raft_actor_core::LogIndex;
 
-use super::origin::Origin;
 use super::rules::{GuardRules, name_of_replay};
 use crate::builds::Charge;
 use crate::callers::Fault;
 use crate::executable::{Build, Executable};
+use crate::verdict::Stop;
 
 /// A founder starts with this entry, which is no command.
 const FIRST_ENTRY: LogIndex = LogIndex::new(1);
@@ -41,9 +41,11 @@ pub(crate) struct FoundRecord {
     /// The entries of the last recorded state, and of the state of a clean stop.
     pub(crate) last_state: Option<LogIndex>,
     pub(crate) stop_state: Option<LogIndex>,
-    /// The check that has found this member apart from a majority, and the message for the operator.
+    /// The verdict that has stopped this member, and the message for the operator.
     pub(crate) diverged: Option<(LogIndex, String)>,
-    pub(super) origin: Origin,
+    pub(super) stop: Stop,
+    /// Whether the member may have answered a write from its state.
+    pub(super) has_answered: bool,
     /// The last entry whose result comes from an earlier build than the recorded one.
     pub(crate) inherited_through: LogIndex,
     /// Whether the database was emptied in an earlier run, and is not filled again.
@@ -93,7 +95,7 @@ pub(crate) struct GuardStart {
     pub(super) phase: FirstPhase,
     pub(super) database: DatabaseStart,
     pub(super) record: RecordPlan,
-    /// Why the member must not serve: it has lost stored values, or a check has found it apart from a majority.
+    /// Why the member must not serve: it has lost stored values, or a verdict has stopped it.
     pub(crate) refusal: Option<Fault>,
     /// Whether this build is the last one that has been in charge on this disk.
     pub(crate) has_been_in_charge: bool,
@@ -118,8 +120,6 @@ pub(super) enum FirstPhase {
 pub(super) struct ComparisonPlan {
     /// The entry of the last recorded state.
     pub(super) last: LogIndex,
-    /// Whether the member has returned to the build that has answered all commands meanwhile.
-    pub(super) is_rolled_back: bool,
     /// Whether another build may have applied entries after the last recorded state.
     pub(super) has_unrecorded_end: bool,
     /// Whether the version of the data directory must not rise until then, so that the earlier build can return.
@@ -158,6 +158,8 @@ pub(super) struct RecordPlan {
     pub(super) knows_build_in_charge: bool,
     /// See [`FoundState::has_results`].
     pub(super) has_results: bool,
+    /// See [`FoundRecord::has_answered`].
+    pub(super) has_answered: bool,
     /// See [`FoundRecord::is_strict`].
     pub(super) is_strict: bool,
 }
@@ -170,8 +172,8 @@ pub(crate) struct StateAtStart {
     pub(crate) unproven_before: LogIndex,
     /// Whether the state comes from a database, which another program may have changed since the last run.
     pub(crate) is_from_database: bool,
-    /// Whether the last run has left a state that no check has confirmed. A rollback may have made such a check possible.
-    pub(crate) is_unconfirmed: bool,
+    /// Whether another build has run here, and none is in charge. The members may now have one build, so that a check can judge them.
+    pub(crate) follows_mixed_build: bool,
     /// Whether the replay has entries that another build may have applied, and for which no state is recorded.
     pub(crate) has_unchecked_replay: bool,
     /// The last entry that has to leave the log, so that no other member applies it by the rules of this build.
@@ -183,7 +185,7 @@ pub(crate) struct StateAtStart {
 impl StateAtStart {
     /// Returns whether the state needs a check even before a command changes it.
     pub(crate) fn is_unchecked(self) -> bool {
-        self.is_from_database || self.is_unconfirmed
+        self.is_from_database || self.follows_mixed_build
     }
 }
 
@@ -204,11 +206,11 @@ impl GuardStart {
         let refusal = match &phase {
             FirstPhase::RefuseLoss(refusal) => Some(refusal.clone()),
             FirstPhase::Compare(_) | FirstPhase::Unrecorded | FirstPhase::Over => {
-                rules.divergence(start.record.diverged.as_ref())
+                rules.divergence(start.record.diverged.as_ref(), start.record.stop)
             }
         };
         let has_been_in_charge = start.was_in_charge() || (record.takes_charge_at.is_some() && rules.build.is_some());
-        let state = start.state(&phase, database, record);
+        let state = start.state(&phase, database);
         Self { applied: found.applied, phase, database, record, refusal, has_been_in_charge, state }
     }
 
@@ -273,9 +275,10 @@ impl Start<'_> {
         !self.has_record() || self.record.is_strict || was_strict
     }
 
-    fn is_rolled_back(&self) -> bool {
-        let Some(build) = self.rules.build else { return false };
-        self.record.origin.is_rollback_to(build.executable())
+    /// Without a record of this release, the member cannot know.
+    fn has_answered(&self) -> bool {
+        let is_unknown = !self.record.is_strict && self.rules.replays_through.index > FIRST_ENTRY;
+        self.record.has_answered || is_unknown
     }
 
     fn first_phase(&self) -> FirstPhase {
@@ -289,7 +292,6 @@ impl Start<'_> {
         {
             return FirstPhase::Compare(ComparisonPlan {
                 last,
-                is_rolled_back: self.is_rolled_back(),
                 has_unrecorded_end,
                 holds_version: self.may_have_new_build(),
             });
@@ -340,22 +342,19 @@ impl Start<'_> {
             may_change_rules: self.found.may_change_rules,
             knows_build_in_charge: self.knows_build_in_charge(),
             has_results: self.found.has_results,
+            has_answered: self.has_answered(),
             is_strict: self.is_strict(),
         }
     }
 
-    fn state(&self, phase: &FirstPhase, database: DatabaseStart, plan: RecordPlan) -> StateAtStart {
+    fn state(&self, phase: &FirstPhase, database: DatabaseStart) -> StateAtStart {
         let applied = self.found.applied;
         let takes_database = matches!(database, DatabaseStart::TakeOver | DatabaseStart::TakeOverAfterEdit);
-        // A record that names no build is worth no more than none. So its origin is gone if this build stores its own at once.
-        let stores_own_record = takes_database || (plan.takes_over && plan.takes_charge_at.is_some());
-        let has_origin = self.rules.has_digest && self.rules.build.is_some();
-        let replaces_origin = has_origin && !self.has_record() && stores_own_record;
         let mut state = StateAtStart {
             unproven_after: applied,
             unproven_before: LogIndex::ZERO,
             is_from_database: !self.rules.is_in_memory && applied > LogIndex::ZERO,
-            is_unconfirmed: !replaces_origin && !self.record.origin.standing().is_confirmed(),
+            follows_mixed_build: self.may_have_new_build() && self.has_record() && !self.knows_build_in_charge(),
             has_unchecked_replay: self.has_unchecked_replay(phase),
             inherited_through: self.inherited_through(phase, takes_database),
             results_kept_through: self.results_kept_through(phase),

@@ -9,7 +9,7 @@ use super::first_state::FirstStateStep;
 use super::inherited_log::{ForeignCommands, refuse_foreign_command};
 use super::lost_fields::LossWatch;
 use super::machine::Guarded;
-use super::messages::{GuardNotice, Verdict};
+use super::messages::GuardNotice;
 use super::record::{Record, RecordFile};
 use super::repair::RepairGate;
 use super::replay::{ReplayCheck, ReplayMode, ReplayStep};
@@ -24,6 +24,7 @@ use crate::encoding::skipped::Unread;
 use crate::member_recipient::MemberRecipient;
 use crate::state_machine::api::on_disk::MachineError;
 use crate::state_machine::formats::snapshots::SnapshotFile;
+use crate::verdict::Verdict;
 
 /// The guard of one member's state.
 pub(crate) struct StateGuard {
@@ -49,6 +50,9 @@ impl StateGuard {
     ) -> Box<Self> {
         let foreign_commands = ForeignCommands::new(start.database);
         let record = Record::begin(file, &setup, start);
+        if let Some(digests) = &setup.digests {
+            digests.set_answered_at(record.has_answered().then_some(setup.rules.replays_through.index));
+        }
         losses.on_start(&start.phase);
         Box::new(Self {
             at_start: start.state,
@@ -98,9 +102,9 @@ impl StateGuard {
         self.setup.notify(notice);
     }
 
-    /// Returns why this member must not serve, if a check has found it apart from a majority.
+    /// Returns why this member must not serve, if a verdict has stopped it.
     pub(crate) fn divergence(&self) -> Option<Fault> {
-        self.setup.rules.divergence(self.record.diverged())
+        self.setup.rules.divergence(self.record.diverged(), self.record.stop()?)
     }
 
     /// Returns why this member must not serve, if it has lost stored values.
@@ -115,16 +119,16 @@ impl StateGuard {
         follows_repair || is_snapshot_outdated
     }
 
-    /// Notes which build has answered a command, and fails if this member must not apply it.
+    /// Fails if this member must not apply the command at this position.
     pub(super) fn admit_command(&mut self, position: LogPosition) -> Result<(), Fault> {
         if !self.foreign_commands.admit(&mut self.record, position.index) {
             self.notify(GuardNotice::NeedsSnapshot(position.index));
             let names = self.losses.names_to_accept(self.record.name_to_accept());
             return Err(refuse_foreign_command(&self.record, position.index, &names));
         }
-        // The record has the origin of the commands before its last state.
+        // Until the replay has passed, the record stays as the earlier build needs it.
         if !self.replay.is_running() {
-            self.record.on_command(position);
+            self.record.on_command();
         }
         Ok(())
     }
@@ -152,12 +156,35 @@ impl StateGuard {
     pub(super) fn begin_check(&mut self, machine: &mut dyn Guarded) -> Result<bool, MachineError> {
         self.losses.on_check();
         self.commands.on_check(&self.setup);
-        self.checks.begin(&self.setup, machine)
+        self.checks.begin(&self.setup, &self.record, machine, self.replay.is_running())
     }
 
-    pub(crate) fn on_verdict(&mut self, machine: &dyn Guarded, index: LogIndex, verdict: Verdict) {
+    /// See [`Checks::record_state`].
+    pub(crate) fn record_state(&mut self, machine: &dyn Guarded, check: LogIndex) {
         if !self.replay.is_running() {
-            self.checks.on_verdict(&self.setup, &mut self.record, machine, index, verdict);
+            self.checks.record_state(&self.setup, &mut self.record, machine, check);
+        }
+    }
+
+    /// Applies the verdict at the present entry. If a recorded state lies ahead, the member has done that in an earlier run.
+    pub(crate) fn apply_verdict(&mut self, machine: &dyn Guarded, verdict: &Verdict) {
+        if !self.replay.is_running() {
+            let index = machine.covered().position.index;
+            self.checks.apply_verdict(&self.setup, &mut self.record, machine, (index, *verdict));
+        }
+    }
+
+    /// See [`Checks::on_digest`].
+    pub(crate) fn on_digest(&mut self, machine: &dyn Guarded, check: LogIndex) {
+        self.checks.on_digest(&self.setup, &mut self.record, machine, check);
+    }
+
+    /// A caller is about to get the result of the command at this index.
+    #[cold]
+    pub(super) fn on_answer(&mut self, index: LogIndex) {
+        if let Some(digests) = &self.setup.digests {
+            digests.set_answered_at(Some(index));
+            self.record.on_answer();
         }
     }
 
@@ -166,14 +193,9 @@ impl StateGuard {
         self.record.become_strict();
     }
 
-    /// See [`Record::store_leaders`].
-    pub(crate) fn store_leaders(&mut self) {
-        self.record.store_leaders();
-    }
-
-    /// See [`Record::on_snapshot`].
-    pub(crate) fn on_snapshot(&mut self) {
-        self.record.on_snapshot();
+    /// See [`Record::ensure_stop_is_stored`].
+    pub(crate) fn ensure_stop_is_stored(&mut self) -> bool {
+        self.record.ensure_stop_is_stored()
     }
 
     /// See [`Record::on_switch`].
@@ -259,7 +281,7 @@ impl StateGuard {
     /// The others take this member's state at this entry.
     pub(crate) fn on_state_chosen(&mut self, index: LogIndex) {
         self.checks.forget(index);
-        self.record.on_state_chosen();
+        self.record.on_state_chosen(index);
     }
 
     /// The machine has loaded the snapshot of another member, and has left this of it unread. [`loss`](Self::loss) has the result.
@@ -272,6 +294,7 @@ impl StateGuard {
     /// The state is that of another member from this entry on. So earlier checks and recorded states no longer count.
     pub(super) fn on_state_replaced(&mut self, index: LogIndex) {
         self.checks.forget(index);
+        self.setup.digests.iter().for_each(|digests| digests.set_answered_at(None));
         self.commands.on_state_replaced();
         self.replay.on_state_replaced();
         let refill = self.foreign_commands.on_reached(index);
@@ -280,7 +303,7 @@ impl StateGuard {
 
     /// Freezes the state, and returns the work that stores it. Returns `None` if the next start has no use for it.
     pub(crate) fn freeze_at_stop(&mut self, machine: &dyn Guarded) -> Option<SaveAtStop> {
-        self.record.on_stop();
+        self.record.ensure_stop_is_stored();
         // A state that has diverged is not what happened, and a replay may well give the right one.
         if self.record.diverged().is_some() || self.replay.is_running() {
             return None;

@@ -83,6 +83,7 @@ impl Rehearsed {
             | DecodedEntry::Date(_)
             | DecodedEntry::Purge { .. }
             | DecodedEntry::Repair { .. }
+            | DecodedEntry::Verdict { .. }
             | DecodedEntry::Switch(_)
             | DecodedEntry::Unknown => return Marking::Impossible,
         };

@@ -36,7 +36,6 @@ const LIKELY_LOSS: Change = |_, found| found.loss = SnapshotLoss::Likely(loss())
 const POSSIBLE_LOSS: Change = |_, found| found.loss = SnapshotLoss::Possible;
 const DATABASE: Change = |rules, _| rules.is_in_memory = false;
 const EMPTIED: Change = |_, found| found.is_emptied = true;
-const UNCONFIRMED: Change = |_, found| record(found).origin.on_results_changed(at(15));
 
 /// Judges a member of build 1 after a crash, with these changes. Its snapshot ends at entry 10, its last recorded state is at
 /// entry 20, and its log ends at entry 30.
@@ -64,12 +63,8 @@ fn assert_rows<T: PartialEq + std::fmt::Debug>(answer: fn(GuardStart) -> T, rows
 
 #[test]
 fn replay_is_compared_if_a_recorded_state_lies_ahead() {
-    let same = ComparisonPlan { last: at(20), is_rolled_back: false, has_unrecorded_end: false, holds_version: false };
+    let same = ComparisonPlan { last: at(20), has_unrecorded_end: false, holds_version: false };
     let upgrade = ComparisonPlan { has_unrecorded_end: true, holds_version: true, ..same };
-    let after_upgrade: Change = |_, found| {
-        let origin = Origin::default().for_another_build(build(2).executable(), build(1).executable());
-        record(found).origin = origin;
-    };
     assert_rows(
         |start| start.phase,
         &[
@@ -77,7 +72,6 @@ fn replay_is_compared_if_a_recorded_state_lies_ahead() {
             (&[NEW_BUILD], FirstPhase::Compare(upgrade)),
             (&[NEW_BUILD, LIKELY_LOSS], FirstPhase::Compare(upgrade)),
             (&[NEW_BUILD, CLEAN_STOP], FirstPhase::Compare(ComparisonPlan { has_unrecorded_end: false, ..upgrade })),
-            (&[NEW_BUILD, after_upgrade], FirstPhase::Compare(ComparisonPlan { is_rolled_back: true, ..upgrade })),
             (&[NEW_BUILD, IN_CHARGE], FirstPhase::Compare(same)),
             (&[NEW_BUILD, NO_STATE_AHEAD], FirstPhase::Unrecorded),
             (&[NEW_BUILD, NO_STATE_AHEAD, POSSIBLE_LOSS], FirstPhase::Unrecorded),
@@ -197,20 +191,24 @@ fn node_learns_how_far_it_may_rely_on_the_state() {
     let proven = StateAtStart { unproven_after: at(10), ..StateAtStart::default() };
     let compared = StateAtStart { unproven_before: at(20), ..proven };
     let kept = StateAtStart { results_kept_through: Some(at(10)), ..proven };
-    let upgrade =
-        StateAtStart { unproven_before: at(20), has_unchecked_replay: true, inherited_through: at(10), ..kept };
+    let upgrade = StateAtStart {
+        unproven_before: at(20),
+        has_unchecked_replay: true,
+        inherited_through: at(10),
+        follows_mixed_build: true,
+        ..kept
+    };
     let database = StateAtStart { is_from_database: true, ..proven };
     let after_stop = StateAtStart { has_unchecked_replay: false, results_kept_through: Some(at(20)), ..upgrade };
     assert_rows(
         |start| start.state,
         &[
             (&[], compared),
-            (&[UNCONFIRMED], StateAtStart { is_unconfirmed: true, ..compared }),
             (&[NEW_BUILD], upgrade),
             (&[NEW_BUILD, CLEAN_STOP], after_stop),
             (&[NEW_BUILD, POSSIBLE_LOSS], StateAtStart { unproven_after: at(9), ..upgrade }),
             (&[NEW_BUILD, DIVERGED], StateAtStart { results_kept_through: Some(at(0)), ..upgrade }),
-            (&[NEW_BUILD, NO_STATE_AHEAD, LIKELY_LOSS], kept),
+            (&[NEW_BUILD, NO_STATE_AHEAD, LIKELY_LOSS], StateAtStart { follows_mixed_build: true, ..kept }),
             (&[NEW_BUILD, STANDBY, CLEAN_STOP], kept),
             (&[NO_RECORD], StateAtStart { has_unchecked_replay: true, ..kept }),
             (&[NO_RECORD, |rules, _| rules.replays_through.index = FIRST_ENTRY], proven),
@@ -234,6 +232,21 @@ fn only_the_record_of_a_lenient_program_lets_a_member_differ() {
             (&[DIVERGED], true),
             (&[IN_CHARGE], true),
             (&[STANDBY], true),
+        ],
+    );
+}
+
+#[test]
+fn member_without_a_record_of_this_release_may_have_answered() {
+    let strict: Change = |_, found| record(found).is_strict = true;
+    assert_rows(
+        |start| start.record.has_answered,
+        &[
+            (&[strict], false),
+            (&[strict, |_, found| record(found).has_answered = true], true),
+            (&[], true),
+            (&[NO_RECORD], true),
+            (&[NO_RECORD, |rules, _| rules.replays_through.index = FIRST_ENTRY], false),
         ],
     );
 }
