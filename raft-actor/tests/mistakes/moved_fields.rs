@@ -210,8 +210,9 @@ async fn halted_member_that_meets_a_leader_does_not_keep_an_accepted_loss() {
     let (both, _) = rest.split_once(';').expect("a link follows");
 
     let third = start(3, both).await;
-    wait_until(|| third.status().role == Role::Leader && record() != before).await;
+    wait_until(|| third.status().role == Role::Leader && first.status().leader_id.is_some()).await;
     first.shutdown().await;
+    assert_eq!(record(), before, "the earlier build has to find its record");
     let (replay, _) = both.split_once(',').expect("it has two names");
     let first = start(1, replay).await;
     let reason = refusal(&first, FaultCause::ReplayDiffers).await.reason;

@@ -77,7 +77,8 @@ fn describe(status: &Status) -> Option<(Problem, String)> {
     }
     let is_outvoted = status.cannot_apply.as_ref().is_some_and(|entry| entry.cause == FaultCause::Diverged);
     if is_outvoted || !status.diverged.is_empty() {
-        let what = "the nodes have different states, and the log has the likely causes. Correct the program, and start it again";
+        let what = "the nodes have different states, and the log has the likely causes. If no node serves, first run the repair that \
+            the log names. Correct the program, and start it again";
         return Some((Problem::Diverged, what.to_owned()));
     }
     if let Some(reason) = switch::waits_for(status) {
