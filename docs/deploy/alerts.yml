@@ -47,7 +47,7 @@ groups:
         for: 0s
         labels: {severity: page}
         annotations:
-          summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl check, and then raftctl repair."
+          summary: "The state of node {{ $labels.peer }} of {{ $labels.cluster }} differs from the others. Run raftctl status at that node."
           what_to_do: docs/reference/METRICS.md#state-diverged
       - alert: Standby leads
         expr: raft_standby == 1 and ignoring (role) raft_role{role="leader"} == 1

@@ -16,7 +16,7 @@ pub(super) struct RepairOptions {
     /// The node whose state all members get
     #[arg(long, value_name = "ID")]
     from: u64,
-    /// Repair even against a majority, without a state check, or while a member does not answer
+    /// Repair even from a state that does not serve, without a state check, or while a member does not answer
     #[arg(long)]
     force: bool,
 }

@@ -28,7 +28,7 @@ fn small_scopes_hold_with_known_state_counts() {
             ("two_terms", 38_115),
             ("removal", 5_088),
             ("one_term_any_messages", 1_666),
-            ("verdict_absence", 1)
+            ("verdict_absence", 97_518)
         ]
     );
 }

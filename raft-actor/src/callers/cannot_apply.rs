@@ -26,6 +26,9 @@ pub struct Fault {
     /// Whether the leader answers this member's queries.
     #[serde(skip)]
     pub(crate) passes_queries_on: bool,
+    /// Whether a verdict had stopped this member before it halted.
+    #[serde(skip)]
+    pub(crate) follows_verdict: bool,
 }
 
 /// Why a member serves nothing.
@@ -55,7 +58,16 @@ impl Fault {
     }
 
     pub(crate) fn new(cause: FaultCause, index: LogIndex, reason: impl Into<Arc<str>>) -> Self {
-        Self { index, reason: reason.into(), cause, remedy: None, is_essential: false, passes_queries_on: false }
+        let reason = reason.into();
+        Self {
+            index,
+            reason,
+            cause,
+            remedy: None,
+            is_essential: false,
+            passes_queries_on: false,
+            follows_verdict: false,
+        }
     }
 
     pub(crate) fn of_panic(index: LogIndex) -> Self {

@@ -147,6 +147,12 @@ impl Repair {
         let check = if can_check && !self.is_forced { Some(self.admin.check_state().await) } else { None };
         may_begin(source, self.is_forced, &members, &described, check)?;
 
+        // The source serves again from here on, which it must not do for a repair that cannot be committed.
+        if 2 * status.voters.iter().filter(|id| described.contains_key(id)).count() <= status.voters.len() {
+            return Err(RepairError::Refused {
+                reason: "no majority of the voters answers; start them first".to_owned(),
+            });
+        }
         let others = || described.keys().copied().filter(move |member| *member != source).map(Some);
         let mut old_states = BTreeMap::new();
         for (member, outcome) in self.ask(others(), RepairStep::KeepState).await? {
@@ -164,7 +170,10 @@ impl Repair {
         let index = match self.ask([None], RepairStep::Propose { source }).await?.remove(0) {
             (_, Some(StepOutcome::Committed(index))) => index,
             (_, outcome) => {
-                return Err(RepairError::Incomplete { reason: problem(None, outcome, "committed its entry") });
+                let problem = problem(None, outcome, "committed its entry");
+                return Err(RepairError::Incomplete {
+                    reason: format!("{problem}, and node {source} may serve already"),
+                });
             }
         };
         let mut outcomes = self.ask(described.keys().copied().map(Some), RepairStep::Await { index }).await?;

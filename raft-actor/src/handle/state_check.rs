@@ -6,7 +6,7 @@ use raft_actor_core::{Configuration, LogIndex, NodeId};
 use serde::Serialize;
 
 use super::{DirectRequest, RaftAdmin, ReadError};
-use crate::envelope::{MemberDigest, ReadyDigest};
+use crate::envelope::{MemberDigest, ReadyDigest, VerdictStatus};
 use crate::verdict::{Evidence, advise_after_check, is_majority};
 
 /// The result of comparing the states of all members. It serializes to the JSON of `POST /raft/check`. The JSON leaves out
@@ -106,7 +106,10 @@ impl StateCheck {
             let has_it = move |digest: &MemberDigest| digest.ready().is_some_and(|its| its.hash == wanted);
             BTreeSet::from_iter(members.iter().filter(|(_, digest)| has_it(digest)).map(|(id, _)| *id))
         };
-        let states = members.values().filter_map(|digest| digest.ready()).map(|its| with_hash(its.hash));
+        // Members that a verdict has stopped for good may replay their logs to one state, which then still does not count.
+        let counting =
+            || members.values().filter_map(|its| its.ready()).filter(|its| its.status != VerdictStatus::Stopped);
+        let states = counting().map(|its| with_hash(its.hash));
         let majority = states.into_iter().find(|ids| is_majority(configuration, ids)).unwrap_or_default();
         let builds_of_majority =
             Vec::from_iter(majority.iter().filter_map(|id| members[id].ready()).map(|its| its.build));
@@ -121,7 +124,8 @@ impl StateCheck {
             check.digests.insert(id, format!("{hash:016x}"));
             let of_build = count(&|its_build, _| its_build == build);
             let is_minority = 2 * count(&|its_build, its_hash| (its_build, its_hash) == (build, hash)) <= of_build;
-            if !check.majority.contains(&id) && (is_minority || builds_of_majority.contains(&build)) {
+            let is_rejected = counting().all(|its| its.hash != hash);
+            if !check.majority.contains(&id) && (is_minority || is_rejected || builds_of_majority.contains(&build)) {
                 check.diverged.insert(id);
             } else if members.len() > 1 && count(&|_, its_hash| its_hash == hash) == 1 {
                 check.not_compared.insert(id, NotCompared::OtherBuild);
@@ -183,8 +187,15 @@ impl RaftAdmin {
             if admin.status().divergence().is_none() {
                 admin.read_barrier().await?;
             }
+            let applied = admin.status().last_applied;
             let outcome = admin.node.ask(|answer| DirectRequest::CheckState { timeout: admin.timeout, answer }).await;
-            outcome.map_err(|reason| ReadError::NodeStopped { reason })?
+            match (outcome.map_err(|reason| ReadError::NodeStopped { reason })?, admin.status().divergence()) {
+                // If all members have stopped, no check can begin, and the verdict says how to go on.
+                (Err(StateCheckError::TimedOut {}), Some(entry)) if admin.status().last_applied == applied => {
+                    Err(ReadError::from(entry.failure(false)).into())
+                }
+                (outcome, _) => outcome,
+            }
         }
     }
 }

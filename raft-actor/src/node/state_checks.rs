@@ -362,7 +362,7 @@ impl StateChecks {
             {
                 own.want_order_test(differs_in_order);
             }
-            // A member skips a digest while it computes earlier ones. Their checks can give the callers a better answer.
+            // A member may skip a digest while it computes an earlier one. That check can give the callers a better answer.
             let is_empty = check.digests.values().all(|digest| digest.ready().is_none());
             let waits_for_earlier = is_empty && !self.running.is_empty();
             match check.order() {

@@ -26,9 +26,7 @@ pub(crate) fn advise_after_check(evidence: Option<&Evidence<'_>>) -> String {
 }
 
 fn way_on(ruling: Ruling, source: NodeId, leader: NodeId) -> String {
-    let ways = format!(
-        "Give it to the others with raftctl repair --from {source}, or ship a corrected release, and replace the stopped nodes first"
-    );
+    let ways = format!("Give it to the others with raftctl repair --from {source}, and correct the cause");
     match ruling {
         Ruling::Agrees | Ruling::Majority | Ruling::LeaderOutvoted => {
             format!("Most voters have the state of node {source}, and only that serves. {ways}")
@@ -42,8 +40,8 @@ fn way_on(ruling: Ruling, source: NodeId, leader: NodeId) -> String {
         ),
         Ruling::AllStop => format!(
             "Most voters have the state of node {source}, but the leader, node {leader}, may have answered writes from another one, so \
-             no node serves. To keep what clients were told, run raftctl repair --from {leader} --force. If that node is damaged or \
-             lost, run raftctl repair --from {source} --force. Then ship a corrected release"
+             no node serves. To keep its results, run raftctl repair --from {leader} --force. If that node is damaged or lost, or \
+             has not led during these entries, run raftctl repair --from {source} --force. Then ship a corrected release"
         ),
     }
 }
@@ -55,7 +53,7 @@ impl Verdict {
         let until = if has_digest || ruling == Ruling::AllStop {
             ""
         } else {
-            " until it has shown that it has the right state, which it tries by itself"
+            " until it has shown the right state to a leader that serves, or a repair has chosen a state"
         };
         format!(
             "this node serves nothing{until}, because the check at entry {check} has found different states. The difference arose in \

@@ -1,5 +1,6 @@
 //! How the state passes to the next build after a crash or a stop, and what callers see meanwhile.
 
+mod diverged;
 mod first_switch;
 mod large_states;
 mod probed;

@@ -78,6 +78,7 @@ async fn start(interval: Duration, version_of_3: u32, gate: &Arc<RwLock<()>>) ->
 async fn all_members_learn_of_a_difference_until_the_member_leaves() {
     let cluster = start(Duration::from_millis(50), 0, &Arc::default()).await;
     let raft = cluster.node(1).with_timeout(PATIENCE);
+    raft.admin().transfer_leadership(Some(NodeId::new(1))).await.expect("it is up to date");
     raft.session().write(0).await.expect("served");
     for member in cluster.running() {
         member.watch().wait_for(|status| status.diverged == [NodeId::new(2)]).await.expect("it runs");

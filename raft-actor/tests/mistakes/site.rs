@@ -110,9 +110,18 @@ impl Site {
 
     /// Runs the old rule in this executable, without automatic checks. Returns what the node adds to each payment by mistake.
     pub(crate) async fn run_unchecked(&mut self, id: u64, executable: u64) -> Arc<AtomicU64> {
+        self.run_with(id, |host| host.executable(executable)).await
+    }
+
+    /// Like [`run_unchecked`](Self::run_unchecked), with further options.
+    pub(crate) async fn run_with(
+        &mut self,
+        id: u64,
+        options: impl FnOnce(HostBuilder) -> HostBuilder,
+    ) -> Arc<AtomicU64> {
         self.stop(id).await;
         let flaw = Arc::default();
-        let host = host(&self.data, &self.network, id, executable).check_state_every(Duration::ZERO);
+        let host = options(host(&self.data, &self.network, id, 1).check_state_every(Duration::ZERO));
         let raft = host.start(Till::with_flaw(Arc::clone(&flaw))).await.expect("starts");
         self.nodes.insert(id, Node::Old(raft.with_timeout(PATIENCE)));
         flaw

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use raft_actor::handle::{FaultCause, RepairError, RepairOptions};
-use raft_actor::{DesiredMembership, ReadError, Role};
+use raft_actor::{DesiredMembership, HostBuilder, MembershipError, ReadError, Role};
 use raft_test_support::wait::{eventually_async, wait_until};
 
 use crate::site::{Build, Node, Site, host};
-use crate::support::{PATIENCE, Till};
+use crate::support::{Data, PATIENCE, Till};
 
 /// Pays once, while the nodes add these amounts by mistake.
 async fn pay_with(site: &Site, flaws: &[Arc<AtomicU64>; 3], amounts: [u64; 3]) -> u64 {
@@ -64,6 +65,8 @@ async fn without_a_majority_the_leader_answers_for_all() {
     site.check(1, 3).await;
     site.check(1, 3).await;
     assert_eq!(site.sums([1, 2, 3]).await, [201; 3]);
+    let check = site.admin(1).check_state().await.expect("served");
+    assert!(check.majority.is_empty() && check.diverged.contains(&2.into()), "{check:?}");
 
     let against = site.admin(1).repair(2, RepairOptions::default()).await;
     assert!(matches!(against, Err(RepairError::NeedsForce { .. })), "{against:?}");
@@ -119,6 +122,76 @@ async fn absent_member_with_the_named_state_takes_over() {
 }
 
 #[actix_rt::test]
+async fn member_that_has_missed_many_checks_has_the_digest_for_the_verdict() {
+    let (mut site, flaws) = Site::unchecked().await;
+    site.stop(3).await;
+    for _ in 0..6 {
+        site.pay(1, 1).await;
+        site.check(1, 2).await;
+    }
+    assert_eq!(pay_with(&site, &flaws, [0, 2, 0]).await, 700);
+    site.check(1, 2).await;
+    assert_refuses(&site, 2, "a later check decides").await;
+    site.stop(1).await;
+    site.run_unchecked(3, 1).await;
+    assert_eq!(site.sum(3).await, 700);
+}
+
+#[actix_rt::test]
+async fn stopped_member_gives_no_snapshot_after_it_has_panicked() {
+    let options = |host: HostBuilder| host.supervised().log_tail(0);
+    let mut site = Site { data: Data::new(), network: Default::default(), nodes: Default::default() };
+    let flaws = [site.run_with(1, options).await, site.run_with(2, options).await, site.run_with(3, options).await];
+    site.let_lead(1).await;
+    pay_with(&site, &flaws, [0, 0, 3]).await;
+    site.check(1, 3).await;
+    assert_refuses(&site, 3, "Most voters").await;
+    site.sum(2).await;
+    site.stop(2).await;
+    site.pay(1, 5).await;
+    wait_until(|| site.admin(3).status().last_applied >= site.admin(1).status().last_applied).await;
+    site.admin(3).snapshot().await.expect("it is taken");
+    flaws[2].store(u64::MAX, Ordering::Relaxed);
+    assert_eq!(site.pay(1, 1).await, 700);
+    site.await_refusal(3, FaultCause::Panicked, "").await;
+
+    site.stop(1).await;
+    site.run_with(2, options).await;
+    let is_stranded = async || {
+        let error =
+            site.admin(2).with_timeout(Duration::from_secs(3)).repair(2, RepairOptions::default()).await.err()?;
+        matches!(error, RepairError::Refused { reason, .. } if reason.contains("snapshot")).then_some(())
+    };
+    eventually_async("node 3 leads, and withholds its snapshot", is_stranded).await;
+    site.run_with(1, options).await;
+    assert_eq!(site.sums([1, 2]).await, [700; 2]);
+}
+
+#[actix_rt::test]
+async fn only_member_that_serves_is_not_removed() {
+    let site = diverged([1, 2, 3]).await;
+    site.check(1, 3).await;
+    for id in [2, 3] {
+        site.await_refusal(id, FaultCause::Diverged, "").await;
+    }
+    let removal = site.admin(1).change_membership(DesiredMembership::of_voters([2, 3])).await;
+    assert!(matches!(removal, Err(MembershipError::MajorityAtRisk { .. })), "{removal:?}");
+    assert_eq!(site.sums([1, 2, 3]).await, [101; 3]);
+}
+
+#[actix_rt::test]
+async fn repair_without_a_majority_leaves_its_source_stopped() {
+    let mut site = diverged([0, 0, 3]).await;
+    site.check(1, 3).await;
+    assert_refuses(&site, 3, "Most voters").await;
+    site.stop(2).await;
+    site.stop(1).await;
+    let repair = site.admin(3).repair(3, forced()).await;
+    assert!(matches!(repair, Err(RepairError::Refused { .. })), "{repair:?}");
+    assert_refuses(&site, 3, "Most voters").await;
+}
+
+#[actix_rt::test]
 async fn later_check_stops_all_if_the_absent_voter_agrees_against_the_leader() {
     let mut site = with_absent_voter(2).await;
     site.run_unchecked(3, 1).await;
@@ -137,6 +210,8 @@ async fn majority_against_a_leader_that_has_answered_stops_all_until_a_repair() 
         assert_refuses(&site, id, "raftctl repair --from 1 --force").await;
     }
     wait_until(|| site.admin(1).status().snapshot_index.get() > 0).await;
+    let error = site.admin(2).with_timeout(Duration::from_secs(1)).check_state().await.expect_err("no node leads");
+    assert!(error.to_string().contains("so no node serves"), "{error}");
     for id in 1..=3 {
         site.kill(id).await;
         site.run_unchecked(id, 1).await;

@@ -163,13 +163,15 @@ fn repair_a_member(test: &'static str, group: &[&str]) {
     let mut cluster = founders(test, 3);
     ["9", "0", "0"].into_iter().enumerate().for_each(|(at, fee)| restart_with_fee(&mut cluster, at, fee));
     let two = cluster.clients[1].clone();
+    sum(&two);
+    expect_success_on(&two, &[&["transfer", "2", "--timeout", "1m"], group].concat());
     pay(&two, 100);
     await_line(&cluster, 0, "raftctl repair --from 2");
     let check = raftctl::run(&["--node", two.base(), "check"]);
     let told = [check.stdout, check.stderr].map(|bytes| String::from_utf8(bytes).expect("text")).concat();
     assert!(check.status.code() == Some(1) && told.contains("repair --from 2"), "{told}");
     assert!(told.contains("these options too: --node "), "a repair must not reach another cluster: {told}");
-    assert_eq!(eventually("node 1 gives up its lead", || Some(sum(&two)).filter(|sum| sum == "100")), "100");
+    assert_eq!(sum(&two), "100");
 
     assert!(expect_failure_on(&two, &[&["repair", "--from", "1"], group].concat()).contains("--force"));
     let repaired = json_output(&two, &[&["repair", "--from", "2"], group].concat()).remove(0);

@@ -10,7 +10,7 @@ mod by_the_manual;
 mod call_error;
 mod checks;
 mod disk_shop;
-mod entity_shops;
+pub(super) mod entity_shops;
 mod features;
 mod flaws;
 mod handler_runs;

@@ -175,19 +175,22 @@ async fn salvage_with_a_changed_handler_keeps_the_results_or_refuses() -> Outcom
 }
 
 #[actix_rt::test]
-async fn majority_outvotes_a_leader_whose_message_it_has_not_sent() -> Outcome {
+async fn repair_from_the_majority_drops_a_message_that_only_the_leader_has_sent() -> Outcome {
     let site = Site::of(3)?;
     let hosts = start::<LuckyBank>(&site, 3).await?;
     let members = futures_util::future::join_all(hosts.iter().map(member)).await;
     let account = |key: &str| hosts[0].entities().with_timeout(PATIENCE).entity::<LuckyAccount>(key);
     account("a").call(Pay("lucky".into())).await?;
-    let is_outvoted =
-        |member: &RaftAdmin| member.status().cannot_apply.as_ref().is_some_and(|its| its.cause == FaultCause::Diverged);
-    wait_until(|| members.iter().any(is_outvoted)).await;
-    let healthy = members.iter().find(|member| !is_outvoted(member)).ok_or("two are a majority")?;
-    assert_eq!(account("a").ask(Sum).await?, 0);
+    let stop = async || members.iter().find_map(|member| member.status().cannot_apply.clone());
+    let stop = eventually_async("a check finds the difference", stop).await;
+    assert_eq!(stop.cause, FaultCause::Diverged);
+    let is_named = |member: &&RaftAdmin| {
+        stop.reason.contains(&format!("Most voters have the state of node {},", member.status().node_id))
+    };
+    let healthy = members.iter().find(is_named).ok_or("two are a majority")?;
 
-    healthy.with_timeout(PATIENCE).repair(healthy.status().node_id, RepairOptions::default()).await?;
+    healthy.with_timeout(PATIENCE).repair(healthy.status().node_id, RepairOptions::default().force(true)).await?;
+    assert_eq!(account("a").ask(Sum).await?, 0);
     account("a").call(Pay("b".into())).await?;
     in_time(account("b").ask_until(Sum, |sum| *sum == 1)).await?;
     assert!(healthy.with_timeout(PATIENCE).check_state().await?.agree);

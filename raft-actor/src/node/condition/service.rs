@@ -90,7 +90,7 @@ impl Service {
 
     /// The state machine has halted or diverged at this entry.
     pub(in crate::node) fn stop_at(&mut self, entry: Fault) {
-        let stop = Self::stopped_at(entry);
+        let stop = Self::stopped_at(Fault { follows_verdict: self.has_rejected_state(), ..entry });
         *self = if self.is_standby() {
             Self::StoppedStandby { stop: Box::new(stop), progress: self.copy_progress() }
         } else {
@@ -191,6 +191,11 @@ impl Service {
 
     pub(in crate::node) fn has_diverged(&self) -> bool {
         self.fault_of(FaultCause::Diverged).is_some()
+    }
+
+    /// Returns whether a verdict has stopped the member, also if it has halted since then. Its snapshot may have that state.
+    pub(in crate::node) fn has_rejected_state(&self) -> bool {
+        self.has_diverged() || self.cannot_apply().is_some_and(|entry| entry.follows_verdict)
     }
 
     /// Returns the text that tells an operator why the state machine applies nothing.
@@ -321,7 +326,7 @@ impl Service {
         match self {
             Self::Serving => true,
             // Its state is right, although it ends early. If it gave nothing, the sources of two repairs would wait for each other.
-            Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => true,
+            Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => !self.has_rejected_state(),
             // Its state may be wrong, or its build does not fit the log.
             Self::Diverged(_) | Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => false,
             // After a stop of all members, a standby may have the only copy of the last state.
@@ -347,9 +352,9 @@ impl Service {
             Self::Serving | Self::TakingCharge => true,
             // A member that has diverged leads only to pass on its log, and must not pass on its state.
             Self::Diverged(_) => false,
-            // Its snapshot is older than the halt.
-            Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => true,
-            Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => true,
+            // Its snapshot is older than the halt, but may be younger than a verdict.
+            Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => !self.has_rejected_state(),
+            Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => !self.has_rejected_state(),
             Self::Standby(progress) => !has_diverged_snapshot(progress),
             Self::StoppedStandby { progress: Some(progress), .. } if has_diverged_snapshot(progress) => false,
             Self::StoppedStandby { stop, .. } => stop.may_send_snapshot_as_leader(),

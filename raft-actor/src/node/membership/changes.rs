@@ -6,6 +6,7 @@
 //! that has the entry can see from its own log how the change proceeds. So the caller learns the outcome even if
 //! another node leads by then.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -196,7 +197,8 @@ impl Changes {
         if let Some(change) = self.answer_or_propose(cx, change, None)
             && let Some(check) = cx.raft.begin_presence_check(cx.now)
         {
-            if matches!(change.purpose, ChangePurpose::AskToStop(_)) {
+            if matches!(change.purpose, ChangePurpose::AskToStop(_)) || self.needs_successor(cx, &change.wanted.voters)
+            {
                 self.successors.ask_voters(cx);
             }
             self.checking.push((check, change));
@@ -264,12 +266,10 @@ impl Changes {
                 })
             }
             ChangePurpose::Change(origin) if !origin.needs_check(latest, &change.wanted.voters) => Some(Ok(())),
-            // Standbys cannot go on without the last voter that has the build in charge.
-            ChangePurpose::Change(_)
-                if cx.can_serve() && change.wanted.voters.iter().all(|voter| self.would_stand_by(cx, *voter)) =>
-            {
-                presence.and_then(|presence| {
-                    presence.leaves_a_leader(&latest.voters, cx.node(), |voter| Some(voter == cx.node()))
+            ChangePurpose::Change(origin) if self.needs_successor(cx, &change.wanted.voters) => {
+                presence.and_then(|presence| match self.leaves_a_successor(cx, presence, &change.wanted.voters)? {
+                    Ok(()) => presence.allows_change(latest, &change.wanted.voters, origin),
+                    Err(shortfall) => Some(Err(shortfall)),
                 })
             }
             ChangePurpose::Change(origin) => {
@@ -290,6 +290,28 @@ impl Changes {
             }
         }
         None
+    }
+
+    /// Returns whether this leader serves and leaves, and gives its state to no new voter that could serve.
+    fn needs_successor(&self, cx: &PartContext<'_>, wanted: &BTreeSet<NodeId>) -> bool {
+        let mut added = wanted.difference(&cx.raft.log().configuration().voters);
+        cx.can_serve() && !wanted.contains(&cx.node()) && added.all(|voter| self.would_stand_by(cx, *voter))
+    }
+
+    /// Fails if the group could not go on without this leader, because the others stand by, have halted, or were stopped by a verdict.
+    fn leaves_a_successor(
+        &self,
+        cx: &PartContext<'_>,
+        presence: &PresenceFindings,
+        wanted: &BTreeSet<NodeId>,
+    ) -> Option<Result<(), QuorumShortfall>> {
+        let can_apply = |voter: NodeId| {
+            let is_out = voter != cx.node() && (!wanted.contains(&voter) || self.would_stand_by(cx, voter));
+            if is_out { Some(false) } else { self.successors.can_apply(cx, voter) }
+        };
+        let outcome = presence.leaves_a_leader(&cx.raft.log().configuration().voters, cx.node(), can_apply)?;
+        // Voters that are merely absent are a matter of the majority.
+        Some(if wanted.iter().any(|voter| can_apply(*voter) == Some(false)) { outcome } else { Ok(()) })
     }
 
     /// Returns whether a node is a standby, or will be one as a member. The latter is known of each node that has connected, as

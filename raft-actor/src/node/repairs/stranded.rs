@@ -24,7 +24,7 @@ enum Wait {
 impl StrandedFollowers {
     /// Records that `follower` waits, and logs that once. The core orders the snapshot again with each heartbeat that the follower answers.
     pub(super) fn on_snapshot_ordered(&mut self, cx: &PartContext<'_>, follower: NodeId) {
-        if !cx.service().has_diverged() {
+        if !cx.service().has_rejected_state() {
             return self.0.clear();
         }
         let wait = self.0.entry(follower).or_insert(Wait::Since(cx.now));
@@ -36,7 +36,7 @@ impl StrandedFollowers {
     }
 
     pub(super) fn list(&self, cx: &PartContext<'_>) -> Vec<NodeId> {
-        if !cx.service().has_diverged() {
+        if !cx.service().has_rejected_state() {
             return Vec::new();
         }
         self.0.iter().filter(|(_, wait)| matches!(wait, Wait::TooLong)).map(|(follower, _)| *follower).collect()

@@ -2,32 +2,10 @@
 
 use raft_actor::StartError;
 
+use super::diverged::Fees;
 use super::*;
 
 const THIRD: u64 = 3;
-
-/// Each member adds its own fee to a payment, as different builds would.
-#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-struct Fees {
-    sum: u64,
-    #[serde(skip)]
-    fee: u64,
-}
-
-impl StateMachine for Fees {
-    type Command = ();
-    type Response = ();
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, _: &mut ApplyContext<'_>, (): ()) {
-        self.sum += 100 - self.fee;
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.sum
-    }
-}
 
 /// Founds a group that allows mixed builds, with one of these executables on each node. Lets it run a command, and stops it.
 async fn used_site(executables: &[u64]) -> Site {
@@ -90,31 +68,6 @@ fn members_that_differ_get_no_build_in_charge_until_a_repair() {
         site.clock.sleep(SETTLING).await;
         assert!(is_in_charge(&first) && others.iter().all(is_in_charge));
         assert_eq!(others[1].read(()).await.expect("it serves"), 100);
-    });
-}
-
-#[test]
-fn rollout_gives_the_state_of_an_outvoted_member_to_no_other() {
-    in_virtual_time(async {
-        let site = Site::new(3);
-        let start = |id: u64, build: u64, fee: u64| {
-            let host = site.host(id, build);
-            async move { host.start(Fees { sum: 0, fee }).await.expect("it starts").with_timeout(LONG_TIMEOUT) }
-        };
-        let old = join_all([start(1, OLD, 0), start(2, OLD, 0), start(3, OLD, 5)]).await;
-        old[0].admin().transfer_leadership(old[0].status().node_id).await.expect("it is up to date");
-        old[0].write(()).await.expect("all nodes run");
-        site.clock.sleep(SETTLING).await;
-        old[2].read(()).await.expect_err("most voters have another state");
-
-        let mut new = Vec::new();
-        for (id, node) in (1..).zip(&old[..2]) {
-            node.shutdown().await;
-            new.push(start(id, NEW, 0).await);
-            site.clock.sleep(SETTLING).await;
-        }
-        assert!(new.iter().all(is_in_charge));
-        assert_eq!(new[0].read(()).await.expect("the new build serves"), 100);
     });
 }
 

@@ -12,7 +12,7 @@ use raft_simulator::Violation;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::observer::observe;
-use super::operator::{Operator, TICK};
+use super::operator::{Operator, Repair, TICK};
 use super::require;
 use super::tills::Booking;
 
@@ -107,7 +107,14 @@ impl Operator<'_> {
         let mut probe = 0;
         let mut ticks = 0_u32;
         let mut states = States::new();
+        let mut repairs: Vec<Repair> = Vec::new();
         self.wait_for("cluster_heals", |operator| {
+            // A payment that comes before a repair says nothing of the states after it.
+            if !repairs.is_empty() {
+                repairs.retain_mut(|repair| matches!(repair.try_recv(), Err(TryRecvError::Empty)));
+                probe = 0;
+                return false;
+            }
             let probed = |node| observe(|seen| seen.server(node).process.probed.get(&till).cloned());
             states = operator.machines.ids().into_iter().filter_map(|node| Some((node, probed(node)?))).collect();
             states.retain(|_, bookings| bookings.last().is_some_and(|last| last.id == probe));
@@ -116,7 +123,7 @@ impl Operator<'_> {
             }
             operator.continue_replacements();
             if ticks % OUTAGE_TICKS == OUTAGE_TICKS - 1 {
-                (0..operator.plan.tills).for_each(|till| operator.end_outage(till));
+                repairs.extend((0..operator.plan.tills).filter_map(|till| operator.end_outage(till)));
             }
             if ticks.is_multiple_of(8) {
                 operator.answer_refusals();
@@ -140,23 +147,21 @@ impl Operator<'_> {
     }
 
     /// Forces a repair from the stopped member with the longest log, if no member that serves can get the whole log.
-    fn end_outage(&mut self, till: u64) {
+    fn end_outage(&mut self, till: u64) -> Option<Repair> {
         let statuses = Vec::from_iter(self.machines.ids().into_iter().filter_map(|node| self.status(node, till)));
         let voters = || statuses.iter().filter(|status| status.voters.contains(&status.node_id));
-        let stopped = voters().filter(|status| self.cause(status.node_id, till) == Some(FaultCause::Diverged));
-        let Some(source) =
-            stopped.max_by_key(|status| (status.log_terms.last().map(|first| first.term), status.last_log_index))
-        else {
-            return;
-        };
+        let cause = |status: &Status| self.cause(status.node_id, till);
+        let stopped =
+            voters().filter(|its| matches!(cause(its), Some(FaultCause::Diverged | FaultCause::AwaitsRepair)));
+        let source =
+            stopped.max_by_key(|status| (status.log_terms.last().map(|first| first.term), status.last_log_index))?;
         let may_lead = |status: &&Arc<Status>| {
             let has_entries =
                 status.last_log_index.next() >= source.first_log_index && !self.machines.is_joining(status.node_id);
             status.cannot_apply.is_none() && has_entries
         };
-        if !voters().any(|status| may_lead(&status)) {
-            drop(self.repair(till, source.node_id, true, TICK * OUTAGE_TICKS));
-        }
+        let is_needed = !voters().any(|status| may_lead(&status));
+        is_needed.then(|| self.repair(till, source.node_id, true, TICK * OUTAGE_TICKS))
     }
 
     /// Checks that the members notice the difference, and that those with one state serve, or none. Returns these members.

@@ -22,6 +22,9 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 /// The timeout of a repair or a purge amid faults.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
+/// Gives the outcome of a repair, or `None` if the server that was asked has no such member.
+pub(super) type Repair = oneshot::Receiver<Option<Result<(), RepairError>>>;
+
 pub(super) struct Operator<'a> {
     pub(super) world: &'a mut World,
     pub(super) machines: Machines,
@@ -358,13 +361,7 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
-    pub(super) fn repair(
-        &mut self,
-        till: u64,
-        source: NodeId,
-        is_forced: bool,
-        timeout: Duration,
-    ) -> oneshot::Receiver<Option<Result<(), RepairError>>> {
+    pub(super) fn repair(&mut self, till: u64, source: NodeId, is_forced: bool, timeout: Duration) -> Repair {
         self.world.note(source, "is the source of a repair");
         // The outvoted state may now become that of all members.
         observe(|seen| {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::observer::observe;
 use super::{Mistake, Plan, chips, workers};
+use crate::raft_sim::releases::entity_shops::INDEXES_PER_ENTRY;
 
 /// How the memo of each payment begins. Its id follows. A till keeps only the last memo.
 pub(super) const MEMO: &str = "secret-";
@@ -27,6 +28,11 @@ pub(super) fn has_receipt(id: u64) -> bool {
 pub(super) struct Payment {
     id: u64,
     memo: String,
+}
+
+/// Returns the index of the log entry that is applied. An entity's index also counts the messages within that entry.
+fn entry_of(ctx: &ApplyContext<'_>) -> u64 {
+    ctx.index().get() / if observe(|seen| seen.plan.has_entities) { INDEXES_PER_ENTRY } else { 1 }
 }
 
 /// The result of a payment.
@@ -136,7 +142,7 @@ macro_rules! till {
                 let cents = self.price - fee + flaw;
                 let earlier = self.bookings.last().map_or(0, |last| last.check_number);
                 let check_number = earlier.wrapping_mul(31).wrapping_add(cents as u32);
-                let booking = Booking { index: ctx.index().get(), id, cents, check_number };
+                let booking = Booking { index: entry_of(ctx), id, cents, check_number };
                 self.bookings.push(booking);
                 self.memo = memo;
                 self.chips += 1;

@@ -24,7 +24,7 @@ use super::process::{Client, Process};
 use super::shops::{Build, TIMER_DELAY};
 
 /// An entry of a shard holds many calls, and each of them gets an index of its own.
-const INDEXES_PER_ENTRY: u64 = 256;
+pub(in crate::raft_sim) const INDEXES_PER_ENTRY: u64 = 256;
 
 fn running_build() -> Build {
     observe(|seen| seen.running_build())

@@ -55,11 +55,12 @@ impl Checks {
         }
         machine.commit()?;
         // A member that awaits a digest does not know whether it has stopped, and the leader has to know that.
-        let has_begun = digests.begin(index, self.awaited.is_none());
+        let gives_digest = self.awaited.is_none();
+        digests.begin(index, gives_digest);
         if is_new {
             setup.notify(GuardNotice::CheckReached(index));
         }
-        if has_begun {
+        if gives_digest {
             compute_digest(setup, Arc::clone(digests), machine, record.verdict_status());
         }
         Ok(is_new)
@@ -156,6 +157,7 @@ fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn
     let pause = clock.now().since(began);
     let is_tested = digests.needs_order_test();
     let copy = if is_tested { machine.state().copy() } else { None };
+    let queue = Arc::clone(&digests);
     let work = move || {
         let began = clock.now();
         let index = position.index;
@@ -182,5 +184,12 @@ fn compute_digest(setup: &GuardSetup, digests: Arc<RecentDigests>, machine: &dyn
         }
         drop(exists);
     };
-    if setup.may_start_threads { start_in_background(Box::new(work)) } else { work() }
+    let Some(first) = queue.start_or_queue(position.index, Box::new(work)) else { return };
+    let run_all = move || {
+        first();
+        while let Some(next) = queue.take_waiting() {
+            next();
+        }
+    };
+    if setup.may_start_threads { start_in_background(Box::new(run_all)) } else { run_all() }
 }

@@ -13,10 +13,11 @@ use super::unstable_digest::{StabilityTest, warn_of_unstable_digest};
 use crate::encoding::StateHash;
 use crate::envelope::{AnyOrderDigest, ListOrder, MemberDigest, ReadyDigest};
 
-/// Maximum number of digests that a member computes at a time. Each may hold a copy of the state.
-const COMPUTING_MAX: usize = 2;
 /// Number of digests that a member remembers, for other members that ask late.
 const REMEMBERED_MAX: usize = 8;
+
+/// Computes a digest. It may hold a copy of the state.
+pub(super) type DigestWork = Box<dyn FnOnce() + Send>;
 
 /// The latest digests of a member. Its state machine writes them, and its node reads them.
 pub(crate) struct RecentDigests {
@@ -27,6 +28,9 @@ pub(crate) struct RecentDigests {
 #[derive(Default)]
 struct Digests {
     by_index: BTreeMap<LogIndex, MemberDigest>,
+    is_computing: bool,
+    /// The check whose digest comes next. A later check takes its place, because a verdict needs the last digest before it.
+    waiting: Option<(LogIndex, DigestWork)>,
     /// The states of the latest checks, which are recorded if the members agree on them.
     candidates: BTreeMap<LogIndex, RecordedState>,
     /// How long the last digest took. `None` if it has failed.
@@ -127,9 +131,10 @@ impl RecentDigests {
         self.lock().answered_at = index;
     }
 
-    /// Records that a digest is being computed. Returns false if too many are, or if the member gives none now.
-    pub(super) fn begin(&self, index: LogIndex, gives_digest: bool) -> bool {
-        let Digests { by_index, candidates, .. } = &mut *self.lock();
+    /// Records that the member has reached a check, and whether a digest will come.
+    pub(super) fn begin(&self, index: LogIndex, gives_digest: bool) {
+        let mut all = self.lock();
+        let Digests { by_index, candidates, waiting, .. } = &mut *all;
         let oldest_done =
             by_index.iter().find(|(_, digest)| **digest != MemberDigest::Pending).map(|(index, _)| *index);
         if by_index.len() >= REMEMBERED_MAX
@@ -138,10 +143,29 @@ impl RecentDigests {
             by_index.remove(&oldest);
             candidates.remove(&oldest);
         }
-        let has_capacity = by_index.values().filter(|digest| **digest == MemberDigest::Pending).count() < COMPUTING_MAX;
-        let has_begun = gives_digest && has_capacity;
-        by_index.insert(index, if has_begun { MemberDigest::Pending } else { MemberDigest::Missing });
-        has_begun
+        by_index.insert(index, if gives_digest { MemberDigest::Pending } else { MemberDigest::Missing });
+        let skipped = waiting.take_if(|_| gives_digest);
+        if let Some((earlier, _)) = &skipped {
+            by_index.insert(*earlier, MemberDigest::Missing);
+        }
+        // Freeing a copy of the state runs the user's code.
+        drop(all);
+    }
+
+    /// Returns the work if the caller has to run it, and then all [further work](Self::take_waiting).
+    pub(super) fn start_or_queue(&self, index: LogIndex, work: DigestWork) -> Option<DigestWork> {
+        let mut all = self.lock();
+        if std::mem::replace(&mut all.is_computing, true) {
+            all.waiting = Some((index, work));
+            return None;
+        }
+        Some(work)
+    }
+
+    pub(super) fn take_waiting(&self) -> Option<DigestWork> {
+        let mut all = self.lock();
+        all.is_computing = all.waiting.is_some();
+        all.waiting.take().map(|(_, work)| work)
     }
 
     /// Returns whether a verdict waits for this digest.

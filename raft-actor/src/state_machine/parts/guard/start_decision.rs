@@ -204,7 +204,9 @@ impl GuardStart {
         let database = start.database();
         let record = start.record_plan(&phase, database);
         let refusal = match &phase {
-            FirstPhase::RefuseLoss(refusal) => Some(refusal.clone()),
+            FirstPhase::RefuseLoss(refusal) => {
+                Some(Fault { follows_verdict: start.record.diverged.is_some(), ..refusal.clone() })
+            }
             FirstPhase::Compare(_) | FirstPhase::Unrecorded | FirstPhase::Over => {
                 rules.divergence(start.record.diverged.as_ref(), start.record.stop)
             }
