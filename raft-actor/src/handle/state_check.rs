@@ -187,15 +187,8 @@ impl RaftAdmin {
             if admin.status().divergence().is_none() {
                 admin.read_barrier().await?;
             }
-            let applied = admin.status().last_applied;
             let outcome = admin.node.ask(|answer| DirectRequest::CheckState { timeout: admin.timeout, answer }).await;
-            match (outcome.map_err(|reason| ReadError::NodeStopped { reason })?, admin.status().divergence()) {
-                // If all members have stopped, no check can begin, and the verdict says how to go on.
-                (Err(StateCheckError::TimedOut {}), Some(entry)) if admin.status().last_applied == applied => {
-                    Err(ReadError::from(entry.failure(false)).into())
-                }
-                (outcome, _) => outcome,
-            }
+            outcome.map_err(|reason| ReadError::NodeStopped { reason })?
         }
     }
 }

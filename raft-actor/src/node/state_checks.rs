@@ -18,7 +18,7 @@ use super::status::StatusPublisher;
 use super::{MemberSetup, MembersChanged};
 use crate::callers::DEFAULT_TIMEOUT;
 use crate::envelope::{Carried, ID_COUNTER_BITS, MemberDigest, PeerQuestion, ReadyDigest};
-use crate::handle::{ClientQueue, NotCompared, ReadError, StateCheck, StateCheckError, StopReason};
+use crate::handle::{ClientQueue, FaultCause, NotCompared, ReadError, StateCheck, StateCheckError, StopReason};
 use crate::latency::Histogram;
 use crate::state_machine::guard::{GuardOrder, RecentDigests};
 use crate::state_machine::snapshots::SnapshotStore;
@@ -381,7 +381,12 @@ impl StateChecks {
             let check =
                 self.running.iter().find(|check| check.index > after && check.order() != OrderOfLists::NeedsTest);
             let so_far = check.map(|check| self.result(cx, check)).filter(|result| result.digests.len() > 1);
-            drop(answer.send(so_far.ok_or(StateCheckError::TimedOut {})));
+            let error = match cx.service().fault_of(FaultCause::Diverged) {
+                // If all members have stopped, no check can begin, and the verdict says how to go on.
+                Some(stop) if self.last_begun <= after => ReadError::from(stop.failure(false)).into(),
+                Some(_) | None => StateCheckError::TimedOut {},
+            };
+            drop(answer.send(so_far.ok_or(error)));
         }
         self.permit.take_if(|(_, until)| *until <= cx.now);
         if let Some((_, until)) = self.wanted.filter(|(at, _)| *at <= cx.now) {

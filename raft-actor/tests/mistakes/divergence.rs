@@ -7,7 +7,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use raft_actor::handle::{FaultCause, RepairError, RepairOptions, Repaired};
 use raft_actor::transport::LocalNetwork;
-use raft_actor::{DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError, Role};
+use raft_actor::{
+    DesiredMembership, LocalCluster, LocalClusterBuilder, NodeId, RaftClient, RaftHost, ReadError, Role, StateMachine,
+};
 use raft_test_support::wait::eventually_async;
 
 use crate::support::{Data, PATIENCE, Till, pay_ten, refusal, sums};
@@ -25,7 +27,7 @@ pub(crate) async fn start_with_flaws(
     (builder.start(machine).await.expect("starts"), flaws)
 }
 
-pub(crate) async fn let_lead(cluster: &Cluster, id: u64) {
+pub(crate) async fn let_lead<S: StateMachine>(cluster: &LocalCluster<S>, id: u64) {
     let raft = cluster.node(id).with_timeout(PATIENCE);
     let leads = async || {
         drop(raft.transfer_leadership(Some(NodeId::new(id))).await);

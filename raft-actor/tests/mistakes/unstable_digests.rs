@@ -8,6 +8,7 @@ use raft_actor::handle::FaultCause;
 use raft_actor::{LocalCluster, RaftClient};
 use serde::{Deserialize, Serialize};
 
+use crate::divergence::let_lead;
 use crate::rooms::{Room, fields, remove_stop_states, start};
 use crate::support::{AnyTill, Data, PATIENCE, refusal, sums};
 
@@ -72,6 +73,7 @@ async fn other_value_in_such_a_list_is_still_found() {
     let is_first = AtomicBool::new(true);
     let room = move || Room::new(Seats { flaw: is_first.swap(false, Ordering::Relaxed).into(), ..Seats::default() });
     let cluster = data.builder().start(room).await.expect("starts");
+    let_lead(&cluster, 2).await;
     book(&cluster, 20).await;
     refusal(cluster.node(1), FaultCause::Diverged).await;
     assert_eq!(cluster.node(2).with_timeout(PATIENCE).read(()).await.expect("served"), (210, true));
@@ -83,6 +85,7 @@ async fn other_order_of_a_real_list_is_still_found() {
     let is_first = AtomicBool::new(true);
     let room = move || Room::new(Queue { is_reversed: is_first.swap(false, Ordering::Relaxed), queue: Vec::new() });
     let cluster = data.builder().start(room).await.expect("starts");
+    let_lead(&cluster, 2).await;
     book(&cluster, 5).await;
     let check = cluster.node(2).admin().with_timeout(PATIENCE).check_state().await.expect("served");
     assert_eq!(Vec::from_iter(check.diverged.iter().map(|id| id.get())), [1]);

@@ -91,14 +91,26 @@ fn release_gives_all_members_the_state_of_the_majority() {
 
 #[test]
 fn release_gives_all_members_the_only_state_that_serves() {
-    for order in [[3, 2, 1], [1, 2, 3]] {
-        in_virtual_time(async {
-            let mut group = Diverged::by([1, 2, 3], None).await;
-            assert_eq!(group.stopped(), [2, 3]);
-            group.ship(&order).await;
-            group.assert_all_serve(99).await;
-        });
-    }
+    in_virtual_time(async {
+        let mut group = Diverged::by([1, 2, 3], None).await;
+        assert_eq!(group.stopped(), [2, 3]);
+        group.ship(&[3, 2, 1]).await;
+        group.assert_all_serve(99).await;
+    });
+}
+
+#[test]
+fn old_build_ends_the_stall_after_the_only_state_that_serves_was_replaced_first() {
+    in_virtual_time(async {
+        let mut group = Diverged::by([1, 2, 3], None).await;
+        group.nodes[0].admin().can_stop(1.into()).await.expect_err("no other node serves");
+        group.ship(&[1, 2, 3]).await;
+        group.nodes[0].shutdown().await;
+        group.nodes[0] = start_with_fee(group.site.host(1, OLD), 1).await;
+        group.site.clock.sleep(SETTLING).await;
+        group.ship(&[1]).await;
+        group.assert_all_serve(99).await;
+    });
 }
 
 #[test]

@@ -15,6 +15,7 @@ use super::observer::observe;
 use super::operator::{Operator, Repair, TICK};
 use super::require;
 use super::tills::Booking;
+use super::verdicts::TillVerdicts;
 
 /// Maximum time for each step after the faults.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -164,8 +165,8 @@ impl Operator<'_> {
         is_needed.then(|| self.repair(till, source.node_id, true, TICK * OUTAGE_TICKS))
     }
 
-    /// Checks that the members notice the difference, and that those with one state serve, or none. Returns these members.
-    fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
+    /// Waits until the members have noticed the difference, and those with one state serve, or none. Returns these members.
+    fn await_verdict(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
         let mut serving = Vec::new();
         self.wait_for("divergence_is_noticed", |operator| {
             serving = Vec::from_iter(states.keys().copied().filter(|node| !operator.is_out(*node, till)));
@@ -180,6 +181,19 @@ impl Operator<'_> {
             };
             states.keys().all(has_noticed)
         })?;
+        Ok(serving)
+    }
+
+    /// Checks that the members that a verdict has stopped are harmless. Returns the others.
+    fn check_divergence(&mut self, till: u64, states: &States) -> Result<Vec<NodeId>, Violation> {
+        let mut serving = self.await_verdict(till, states)?;
+        let is_undecided = observe(|seen| seen.verdicts.get(&till).is_some_and(TillVerdicts::is_undecided));
+        if let Some(&asked) = serving.first().filter(|_| is_undecided) {
+            let check = self.spawn(asked, async move |shop| shop.member(till)?.check_state().await.ok());
+            self.complete(check)?;
+            self.pause(AGREED_WITHIN)?;
+            serving = self.await_verdict(till, states)?;
+        }
         let Some(&healthy) = serving.first() else { return Ok(serving) };
         for &node in states.keys().filter(|node| !serving.contains(node)) {
             observe(|seen| {

@@ -25,6 +25,8 @@ pub(super) struct TillVerdicts {
     read_through: LogIndex,
     /// The verdicts since the operator last chose a state, by their indexes.
     binding: BTreeMap<u64, Verdict>,
+    /// Whether a verdict has left the decision to a later check, and none has decided since.
+    is_undecided: bool,
     /// The states that have served since they were last checked.
     served: BTreeSet<Vec<Booking>>,
     /// For each binding verdict, the bookings before its check in the first state that has served after it.
@@ -34,6 +36,10 @@ pub(super) struct TillVerdicts {
 impl TillVerdicts {
     pub(super) fn on_served(&mut self, bookings: &[Booking]) {
         self.served.insert(bookings.to_vec());
+    }
+
+    pub(super) fn is_undecided(&self) -> bool {
+        self.is_undecided
     }
 
     /// Returns whether this entry may be a verdict. Each one has had a reason, but a member that lacks its digest may meet it much later.
@@ -82,6 +88,9 @@ impl Operator<'_> {
                     "LeaderOutvoted" => seen.counts.verdict_outvoted_its_leader += 1,
                     "AllStop" => seen.counts.mistake_stopped_all += 1,
                     _ => {}
+                }
+                if verdict.ruling != "Agrees" {
+                    verdicts.is_undecided = verdict.ruling == "Undecided";
                 }
                 verdicts.binding.insert(index.get(), verdict);
                 verdicts.read_through = index;
