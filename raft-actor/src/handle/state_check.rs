@@ -140,6 +140,15 @@ impl StateCheck {
         Self { agree: check.diverged.is_empty() && check.not_compared.is_empty(), ..check }
     }
 
+    pub(crate) fn is_in_majority(&self, member: NodeId) -> bool {
+        self.majority.contains(&member)
+    }
+
+    /// Returns whether most voters have one state, and a member has another.
+    pub(crate) fn has_outvoted_member(&self) -> bool {
+        !self.majority.is_empty() && !self.diverged.is_empty()
+    }
+
     /// Adds where the states began to differ, and what follows from the leader's state. `evidence` is `None` if no leader is known.
     pub(crate) fn explained(
         mut self,

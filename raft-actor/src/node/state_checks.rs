@@ -267,13 +267,13 @@ impl StateChecks {
             return;
         }
         let result = self.result(cx, check);
-        if !check.has_majority && result.majority.contains(&cx.node()) {
+        if !check.has_majority && result.is_in_majority(cx.node()) {
             check.has_majority = true;
             self.machine.do_send(GuardOrder::RecordState(check.index));
         }
         // A member that catches up may take long, and its digest cannot undo a majority. But a verdict stops it until it has that digest.
         let is_overdue = cx.now.since(check.began) >= cx.raft.settings().election_timeout_min();
-        let is_decided = is_overdue && !result.majority.is_empty() && !result.diverged.is_empty();
+        let is_decided = is_overdue && result.has_outvoted_member();
         if cx.is_leader() && !check.is_judged && (has_ended || is_decided) {
             check.is_judged = true;
             self.verdicts.add(check, result.first_difference.map(|first| first.after).unwrap_or_default());

@@ -60,7 +60,10 @@ impl Verdicts {
         own: &RecentDigests,
         equalities: &BTreeMap<NodeId, Equality>,
     ) -> Option<LogIndex> {
-        let due = self.due.take().filter(|_| cx.is_leader() && cx.service().serves())?;
+        let due = self.due.take()?;
+        if !cx.is_leader() || !cx.service().serves() {
+            return None;
+        }
         let leader = cx.node();
         let evidence = Evidence { digests: &due.digests, configuration: cx.raft.log().configuration(), leader };
         let (ruling, source) = evidence.ruling(own.answered_at(), equalities)?;

@@ -95,6 +95,10 @@ fn used_cluster_serves_and_warns_while_no_build_is_in_charge() {
     site.restart(2, Release::First, Signal::Terminate, &["--allow-mixed-builds"]);
     site.await_ready(2);
     site.restart(2, Release::First, Signal::Terminate, &[]);
+    // Node 3 has applied the second payment with the new fee.
+    let has_stopped = || site.cluster.nodes[2].printed().contains("raftctl repair --from");
+    site.expect("a check stops node 3", || has_stopped().then_some(()));
+    expect_success_on(site.node(0), &["repair", "--from", "1", "--timeout", "1m"]);
     site.await_all_serving();
     assert!(!is_one(&metrics(site, 0), "raft_no_build_in_charge"));
     assert!(!expect_success_on(site.node(0), &["can-stop", "2"]).contains("warning"));

@@ -223,7 +223,7 @@ impl Record {
     /// Returns the hash of the recorded state at this entry, if there is one.
     pub(super) fn hash_at(&self, index: LogIndex, ignores_order: bool) -> Option<u64> {
         let hash = &self.content.states.iter().find(|state| state.position.index == index)?.hash;
-        Some(hash.any_order.filter(|_| ignores_order).unwrap_or(hash.whole))
+        Some(if ignores_order { hash.any_order.unwrap_or(hash.whole) } else { hash.whole })
     }
 
     pub(super) fn has_answered(&self) -> bool {
