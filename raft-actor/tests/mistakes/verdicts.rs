@@ -211,7 +211,7 @@ async fn majority_against_a_leader_that_has_answered_stops_all_until_a_repair() 
     }
     wait_until(|| site.admin(1).status().snapshot_index.get() > 0).await;
     let error = site.admin(2).with_timeout(Duration::from_secs(1)).check_state().await.expect_err("no node leads");
-    assert!(error.to_string().contains("so no node serves"), "{error}");
+    assert!(error.to_string().contains("raftctl status say why"), "{error}");
     for id in 1..=3 {
         site.kill(id).await;
         site.run_unchecked(id, 1).await;
