@@ -278,8 +278,14 @@ impl Verdicts {
     }
 
     fn check_one_state(&self, member: &Member) -> Result<(), Violation> {
-        let mut is_overruled = false;
-        for entry in self.log[..usize::from(member.state.applied)].iter().rev() {
+        let (applied, ahead) = self.log.split_at(usize::from(member.state.applied));
+        // After a restart, a member may serve while its replay has yet to reach the committed verdict that has named its state.
+        let mut is_overruled = ahead.iter().any(|entry| {
+            let Entry::Verdict { check, verdict, .. } = *entry else { return false };
+            let is_named = check <= member.state.applied && verdict.named() == Some(member.state.hash_at(check).into());
+            is_named && verdict.ruling() == "LeaderOutvoted"
+        });
+        for entry in applied.iter().rev() {
             let Entry::Verdict { check, verdict, .. } = *entry else { continue };
             let binds = verdict.ruling() != "Agrees" && !(is_overruled && verdict.ruling() == "Undecided");
             let is_named = verdict.named() == Some(member.state.hash_at(check).into());
