@@ -22,6 +22,7 @@ pub struct StateCheck {
     /// Whether all members were compared, and none has diverged.
     pub agree: bool,
     /// The members that differ from the majority of those with the same build. Without such a majority, all of them.
+    /// A state that only stopped members have counts as no majority.
     pub diverged: BTreeSet<NodeId>,
     /// The members that could not be compared, each with the reason.
     pub not_compared: BTreeMap<NodeId, NotCompared>,

@@ -72,7 +72,7 @@ fn majority_takes_over_only_with_all_results_of_the_leader() {
 }
 
 #[test]
-fn later_check_decides_only_what_was_left_open() {
+fn later_check_revises_only_an_undecided_verdict() {
     assert_eq!(ruling(&[serves(7), undecided(8), ABSENT]), None);
     assert_eq!(ruling(&[serves(7), undecided(8), serves(7)]), Some(Majority));
     assert_eq!(ruling(&[serves(7), undecided(8), undecided(9)]), Some(LeaderOnly));
@@ -95,7 +95,8 @@ fn check_only_pages_without_a_proof() {
 #[test]
 fn member_serves_only_with_the_named_hash() {
     let outcome = |ruling, own, earlier| {
-        let (index, node) = (LogIndex::new(9), NodeId::new(1));
+        let index = LogIndex::new(9);
+        let node = NodeId::new(1);
         let verdict = Verdict {
             check: index,
             ruling,

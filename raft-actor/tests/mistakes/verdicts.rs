@@ -284,7 +284,7 @@ async fn member_with_a_snapshot_from_before_the_first_command_stops_another() {
 /// With a changed rule, a new member and a crashed one apply a payment that the old build has answered. That build's node is
 /// upgraded last, and leads again. The other two once outvoted it.
 #[actix_rt::test]
-async fn upgraded_leader_is_not_outvoted_by_members_that_have_applied_its_writes_by_a_new_rule() {
+async fn new_rule_does_not_outvote_an_upgraded_leader() {
     let mut site = Site::founded().await;
     site.add_node_4(Build::New).await;
     site.admin(1).change_membership(DesiredMembership::of_voters([1, 3, 4])).await.expect("served");
