@@ -7,8 +7,11 @@
 //!
 //! **A member that lags brings no old data back.** If a snapshot replaces the entries for which its callers wait, it sends their
 //! commands again. So the pause before the second entry begins when all members have the first.
+//!
+//! **A host that has left is not waited for.** A host that has just started may still name a removed one. If that has never answered,
+//! and no host names it any more, it is forgotten. A purge that began at this moment would not know it either.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -52,6 +55,7 @@ pub(super) async fn run(host: &PurgingHost, timeout: Duration) -> Result<Purged,
 }
 
 struct Coordinator {
+    node: NodeId,
     id: u64,
     hosts: BTreeMap<NodeId, KnownHost>,
     entries: BTreeMap<GroupId, GroupEntries>,
@@ -61,6 +65,8 @@ struct KnownHost {
     route: Vec<NodeId>,
     heard_at: Time,
     is_surveyed: bool,
+    /// The hosts that it has named in its last answer, or `None` if it has never answered.
+    peers: Option<BTreeSet<NodeId>>,
     /// The commit index of each of its members.
     groups: BTreeMap<GroupId, LogIndex>,
     /// Its answer in the last round, and its count of starts if it was clean then.
@@ -70,7 +76,15 @@ struct KnownHost {
 
 impl KnownHost {
     fn new(route: Vec<NodeId>, now: Time) -> Self {
-        Self { route, heard_at: now, is_surveyed: false, groups: BTreeMap::new(), progress: None, clean: None }
+        Self {
+            route,
+            heard_at: now,
+            is_surveyed: false,
+            peers: None,
+            groups: BTreeMap::new(),
+            progress: None,
+            clean: None,
+        }
     }
 }
 
@@ -85,7 +99,7 @@ struct GroupEntries {
 
 impl Coordinator {
     fn new(node: NodeId, id: u64, now: Time) -> Self {
-        Self { id, hosts: [(node, KnownHost::new(vec![node], now))].into(), entries: BTreeMap::new() }
+        Self { node, id, hosts: [(node, KnownHost::new(vec![node], now))].into(), entries: BTreeMap::new() }
     }
 
     /// Returns the groups that any host still runs.
@@ -135,15 +149,22 @@ impl Coordinator {
                 host.clean = matches!(step, PurgeStep::Clean { .. }).then_some(starts);
                 still_clean += usize::from(was_clean.is_some() && was_clean == host.clean);
             }
+            host.peers = Some(report.peers.clone());
             let route = host.route.clone();
             for peer in report.peers {
                 self.hosts.entry(peer).or_insert_with(|| KnownHost::new([&route[..], &[peer]].concat(), now));
             }
         }
+        self.forget_removed_hosts();
         for group in Vec::from_iter(self.hosts.values().flat_map(|host| self.lagging_groups(host))) {
             self.entries.entry(group).or_default().first.iter_mut().for_each(|(_, since)| *since = now);
         }
         still_clean == self.hosts.len()
+    }
+
+    fn forget_removed_hosts(&mut self) {
+        let named = BTreeSet::from_iter(self.hosts.values().filter_map(|host| host.peers.as_ref()).flatten().copied());
+        self.hosts.retain(|id, host| *id == self.node || host.peers.is_some() || named.contains(id));
     }
 
     /// Returns the groups whose member on this host lacks the first entry.
@@ -226,6 +247,18 @@ mod tests {
         assert_eq!([5, 5, 6, 6].map(|starts| round(&mut purge, report(starts))), [false, false, false, true]);
         assert!(!round(&mut purge, PurgeReport { peers: [NodeId::new(2)].into(), ..report(6) }));
         assert_eq!(purge.next_step(Time::ZERO, GRACE), PurgeStep::Survey);
+    }
+
+    #[test]
+    fn silent_host_fails_the_purge_only_while_another_one_names_it() {
+        let silent = NodeId::new(2);
+        let failures = |named_later: &[NodeId]| {
+            let mut purge = Coordinator::new(NODE, 0, Time::ZERO);
+            round(&mut purge, PurgeReport { peers: [silent].into(), ..report(0) });
+            round(&mut purge, PurgeReport { peers: named_later.iter().copied().collect(), ..report(0) });
+            Vec::from_iter(purge.failures(Time::ZERO.after(SILENCE_MAX)).into_keys())
+        };
+        assert_eq!((failures(&[silent]), failures(&[])), (vec![silent], vec![]));
     }
 
     #[test]
