@@ -154,8 +154,12 @@ impl Operator<'_> {
         let cause = |status: &Status| self.cause(status.node_id, till);
         let stopped =
             voters().filter(|its| matches!(cause(its), Some(FaultCause::Diverged | FaultCause::AwaitsRepair)));
-        let source =
-            stopped.max_by_key(|status| (status.log_terms.last().map(|first| first.term), status.last_log_index))?;
+        // A log that a snapshot has emptied shows no term, so the committed entries count first.
+        let committed = statuses.iter().map(|status| status.commit_index).max()?;
+        let source = stopped.max_by_key(|status| {
+            let last_term = status.log_terms.last().map(|first| first.term);
+            (status.last_log_index.min(committed), last_term, status.last_log_index)
+        })?;
         let may_lead = |status: &&Arc<Status>| {
             let has_entries =
                 status.last_log_index.next() >= source.first_log_index && !self.machines.is_joining(status.node_id);
