@@ -47,6 +47,8 @@ pub(crate) enum LoadOutcome {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StandbyProgress {
     pub(crate) load: LoadOutcome,
+    /// Whether a verdict has stopped the member since its last snapshot from another one. Its load may have failed as well.
+    pub(crate) is_rejected: bool,
     /// The last entry of its state.
     pub(crate) reached: LogIndex,
     /// Whether it may not pass the entry after that.
@@ -65,7 +67,17 @@ impl StandbyProgress {
     /// Returns the progress directly after loading a snapshot that ends at this entry.
     pub(crate) fn new(load: LoadOutcome, reached: LogIndex, is_left_behind: bool) -> Self {
         let is_blocked = !matches!(load, LoadOutcome::Loaded { .. } | LoadOutcome::Migrated { .. });
-        Self { load, reached, is_blocked, scanned: reached, is_left_behind, unverified: None, database: None }
+        let is_rejected = load == LoadOutcome::Diverged;
+        Self {
+            load,
+            is_rejected,
+            reached,
+            is_blocked,
+            scanned: reached,
+            is_left_behind,
+            unverified: None,
+            database: None,
+        }
     }
 
     /// Returns why its database has failed to load a snapshot. The member does not use that database again in this run.

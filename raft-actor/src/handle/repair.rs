@@ -8,8 +8,9 @@ use raft_actor_core::{LogIndex, NodeId};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::{DirectRequest, RaftAdmin, StateCheck, StateCheckError, StopReason};
+use super::{DirectRequest, RaftAdmin, StateCheck, StateCheckError, Status, StopReason};
 use crate::envelope::repair::{MemberForRepair, RepairStep, StepOutcome, explain_stranded};
+use crate::verdict::is_majority;
 
 /// How long a member may take for an answer that needs no work.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -145,14 +146,8 @@ impl Repair {
         let has_leader = !is_leader_stuck && described.values().any(|member| member.has_leader);
         let can_check = has_leader && described.get(&status.node_id).is_some_and(|own| own.halt.is_none());
         let check = if can_check && !self.is_forced { Some(self.admin.check_state().await) } else { None };
-        may_begin(source, self.is_forced, &members, &described, check)?;
+        may_begin(source, self.is_forced, &status, &described, check)?;
 
-        // The source serves again from here on, which it must not do for a repair that cannot be committed.
-        if 2 * status.voters.iter().filter(|id| described.contains_key(id)).count() <= status.voters.len() {
-            return Err(RepairError::Refused {
-                reason: "no majority of the voters answers; start them first".to_owned(),
-            });
-        }
         let others = || described.keys().copied().filter(move |member| *member != source).map(Some);
         let mut old_states = BTreeMap::new();
         for (member, outcome) in self.ask(others(), RepairStep::KeepState).await? {
@@ -227,13 +222,14 @@ fn problem(member: Option<NodeId>, outcome: Option<StepOutcome>, done: &str) -> 
 fn may_begin(
     source: NodeId,
     is_forced: bool,
-    members: &BTreeSet<NodeId>,
+    status: &Status,
     described: &BTreeMap<NodeId, MemberForRepair>,
     check: Option<Result<StateCheck, StateCheckError>>,
 ) -> Result<(), RepairError> {
     let refused = |reason| Err(RepairError::Refused { reason });
     let needs_force = |reason| if is_forced { Ok(()) } else { Err(RepairError::NeedsForce { reason }) };
-    for member in members {
+    let members = status.members();
+    for member in &members {
         match described.get(member) {
             Some(its) if its.is_held_back => {
                 return refused(format!(
@@ -244,6 +240,10 @@ fn may_begin(
             None if *member == source => return refused(format!("node {member} does not answer")),
             None => {}
         }
+    }
+    // A repair lets its source serve again, which that must not do if the entry cannot be committed.
+    if !is_majority(&status.configuration, &described.keys().copied().collect()) {
+        return refused("no majority of the voters answers; start them first".to_owned());
     }
     if let Some(MemberForRepair { halt: Some(why), awaits_repair, .. }) = described.get(&source) {
         let reason = format!("node {source} cannot apply the log ({why})");

@@ -145,9 +145,11 @@ impl StateCheck {
         self.majority.contains(&member)
     }
 
-    /// Returns whether most voters have one state, and a member has another.
-    pub(crate) fn has_outvoted_member(&self) -> bool {
-        !self.majority.is_empty() && !self.diverged.is_empty()
+    /// Returns whether most voters have one state, and a member that has not stopped for good has another. A verdict then follows, which
+    /// also binds the members whose digests are still missing.
+    pub(crate) fn has_outvoted_member(&self, digests: &BTreeMap<NodeId, MemberDigest>) -> bool {
+        let may_serve = |member| digests[member].ready().is_some_and(|its| its.status != VerdictStatus::Stopped);
+        !self.majority.is_empty() && self.diverged.iter().any(may_serve)
     }
 
     /// Adds where the states began to differ, and what follows from the leader's state. `evidence` is `None` if no leader is known.
@@ -243,6 +245,18 @@ mod tests {
         assert_eq!(judge(&[(1, 7), (1, 8), (1, 7)]), (vec![2], vec![]));
         assert_eq!(judge(&[(1, 7), (1, 8), (1, 9)]), (vec![1, 2, 3], vec![]));
         assert_eq!(judge(&[(1, 7), (1, 7), (1, 8), (1, 8)]), (vec![1, 2, 3, 4], vec![]));
+    }
+
+    #[test]
+    fn stopped_member_is_no_reason_to_judge_without_a_slow_one() {
+        let is_decided = |status| {
+            let right = MemberDigest::Ready(ReadyDigest::of(1, 7));
+            let wrong = MemberDigest::Ready(ReadyDigest { status, ..ReadyDigest::of(1, 8) });
+            let digests = BTreeMap::from_iter((1..).map(NodeId::new).zip([right, right, wrong, MemberDigest::Pending]));
+            let configuration = Configuration::of_voters((1..=3).map(|id| (NodeId::new(id), "")));
+            StateCheck::of(LogIndex::new(1), &digests, &configuration).has_outvoted_member(&digests)
+        };
+        assert_eq!([VerdictStatus::Serves, VerdictStatus::Stopped].map(is_decided), [true, false]);
     }
 
     #[test]

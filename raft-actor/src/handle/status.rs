@@ -144,6 +144,9 @@ pub struct Status {
     /// The founders whose answers this member needs before the group can begin.
     #[serde(skip)]
     pub(crate) awaited_founders: Vec<NodeId>,
+    /// The latest configuration in the log, which says who forms a majority.
+    #[serde(skip)]
+    pub(crate) configuration: Configuration,
 }
 
 /// Says what to do about the founders that a member waits for, if there are any.
@@ -312,6 +315,7 @@ impl Status {
             results_kept_through: None,
             uncounted: Vec::new(),
             awaited_founders: Vec::new(),
+            configuration: configuration.clone(),
         }
     }
 

@@ -255,6 +255,8 @@ pub(super) struct FoundBuild {
     pub(super) standby: Option<StandbyProgress>,
     /// The entry at which the last run has failed.
     pub(super) failed_at: Option<LogIndex>,
+    /// See [`BuildSetup::settled_at`].
+    pub(super) settled_at: LogIndex,
 }
 
 /// Returns whether the user has said after how many entries to take a snapshot, by the option or in the settings.
@@ -286,6 +288,7 @@ pub(super) fn build_setup(config: &MemberConfig, executable: u64, losses: &LossR
         is_on_disk: options.is_on_disk,
         is_one_of_several: options.is_one_of_several,
         charge: found.charge,
+        settled_at: found.settled_at,
         standby: found.standby,
     }
 }

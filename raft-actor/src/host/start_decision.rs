@@ -8,7 +8,7 @@ use super::any_machine::MachineTraits;
 use super::build_options::{FoundBuild, build_setup};
 use super::member_options::MemberConfig;
 use super::start_group::GroupLifetime;
-use crate::builds::{Charge, LoadOutcome};
+use crate::builds::{Charge, LoadOutcome, StandbyProgress};
 use crate::executable::Build;
 use crate::node::MemberStart;
 use crate::revision;
@@ -170,8 +170,10 @@ pub(super) fn judge_start(facts: StartFacts<'_>) -> StartDecision {
         is_on_disk: !traits.is_in_memory,
         ..OwnDuty::default()
     };
-    let standby = standby_load(foreign, &guard).map(|load| duty.progress_at(load, applied));
-    let found = FoundBuild { schema: traits.schema, charge, standby, failed_at };
+    let is_rejected = guard.refusal.is_some();
+    let standby =
+        standby_load(foreign, &guard).map(|load| StandbyProgress { is_rejected, ..duty.progress_at(load, applied) });
+    let found = FoundBuild { schema: traits.schema, charge, standby, failed_at, settled_at: guard.settled_at };
     let builds = build_setup(config, executable, &losses, found);
     let member = MemberStart {
         may_found: introductions.founds.is_some(),

@@ -273,7 +273,7 @@ impl StateChecks {
         }
         // A member that catches up may take long, and its digest cannot undo a majority. But a verdict stops it until it has that digest.
         let is_overdue = cx.now.since(check.began) >= cx.raft.settings().election_timeout_min();
-        let is_decided = is_overdue && result.has_outvoted_member();
+        let is_decided = is_overdue && result.has_outvoted_member(&check.digests);
         if cx.is_leader() && !check.is_judged && (has_ended || is_decided) {
             check.is_judged = true;
             self.verdicts.add(check, result.first_difference.map(|first| first.after).unwrap_or_default());

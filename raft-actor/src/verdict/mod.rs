@@ -7,7 +7,8 @@
 //! - Each member applies the verdict before any later command or linearizable read, also if it was absent, and is elected later. It goes on
 //!   serving only if its own digest at the check has the named hash. So a member that has no such digest stops too.
 //! - A member stores its stop before any snapshot or commit covers the verdict. A named member records its state, so a replay that
-//!   gives another one is refused. A member that has stopped gives no snapshot, so each copy is one of the named state.
+//!   gives another one is refused. A member that has stopped gives no snapshot, and a named standby takes none from before the verdict, so each copy
+//!   is one of the named state.
 //! - A later verdict names a state that comes from the named one. It is that of a leader that serves, or of a majority without the members
 //!   that have stopped for good. And no verdict, repair or switch lies between a check and its verdict, so its digests show all earlier stops.
 //!

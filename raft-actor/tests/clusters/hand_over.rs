@@ -88,7 +88,7 @@ impl Site {
     }
 
     /// Ends a node, which can write nothing to its disk any more.
-    async fn kill(&self, node: &RaftHandle<Till>) {
+    async fn kill<S: StateMachine>(&self, node: &RaftHandle<S>) {
         self.network.isolate(id_of(node));
         self.disks[id_of(node) as usize - 1].kill_process();
         node.shutdown().await;
@@ -104,7 +104,7 @@ async fn start(host: HostBuilder) -> RaftHandle<Till> {
     host.start(Till::default()).await.expect("it starts").with_timeout(LONG_TIMEOUT)
 }
 
-fn id_of(node: &RaftHandle<Till>) -> u64 {
+fn id_of<S: StateMachine>(node: &RaftHandle<S>) -> u64 {
     node.status().node_id.get()
 }
 

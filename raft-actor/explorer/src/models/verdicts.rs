@@ -280,7 +280,8 @@ impl Verdicts {
     fn check_one_state(&self, member: &Member) -> Result<(), Violation> {
         let (applied, ahead) = self.log.split_at(usize::from(member.state.applied));
         // After a restart, a member may serve while its replay has yet to reach the committed verdict that has named its state.
-        let mut is_overruled = ahead.iter().any(|entry| {
+        let settled = usize::from(member.disk.settled_at.saturating_sub(member.state.applied));
+        let mut is_overruled = ahead[..settled].iter().any(|entry| {
             let Entry::Verdict { check, verdict, .. } = *entry else { return false };
             let is_named = check <= member.state.applied && verdict.named() == Some(member.state.hash_at(check).into());
             is_named && verdict.ruling() == "LeaderOutvoted"

@@ -87,6 +87,28 @@ async fn digest_shows_hidden_rowids_and_survives_a_failing_generated_column() {
 }
 
 #[actix_rt::test]
+async fn database_passes_no_verdict_whose_stop_cannot_be_recorded() {
+    let mut cluster = Cluster::of_three(with_schema(SCHEMA)).await;
+    cluster.must("INSERT INTO t VALUES ('milk')").await;
+    cluster.assert_agreement().await;
+    cluster.hosts.stop(3).await;
+    let database = Connection::open(cluster.state_dir(3).join("state.db"));
+    database.and_then(|db| db.execute_batch("UPDATE t SET v = 'tea'")).expect("valid");
+    let network = cluster.hosts.local_network.clone().expect("it has one");
+    network.isolate(3);
+    cluster.restart(3, with_schema(SCHEMA)).await;
+    let obstacle = cluster.hosts.data_dir(3).join("snapshots/1/written-state-record.tmp.tmp");
+    fs::create_dir_all(obstacle.join("full")).expect("the name is free");
+    network.rejoin(3);
+    assert_refused(Err::<(), _>(cluster.node(3).stopped().await), "cannot record that a check has stopped it");
+
+    fs::remove_dir_all(obstacle).expect("it exists");
+    cluster.restart(3, with_schema(SCHEMA)).await;
+    assert!(cluster.node(3).read(Statement::new("SELECT v FROM t")).await.is_err());
+    cluster.hosts.shut_down().await;
+}
+
+#[actix_rt::test]
 async fn deleted_database_is_written_again_by_the_next_commit() {
     let mut cluster = Cluster::new(1);
     cluster.restart_all(with_schema("CREATE TABLE t (v)")).await;

@@ -150,6 +150,15 @@ fn diverged_member_serves_nothing_and_diverged_standby_offers_no_state() {
 }
 
 #[test]
+fn diverged_database_offers_no_state_although_its_load_has_failed() {
+    let fails: Change = |case| case.state.foreign = Some(LoadOutcome::Failed("unknown table".to_owned()));
+    assert_rows(
+        |StartDecision { member, .. }| member.builds.standby.map(|standby| standby.is_rejected),
+        &[(&[DATABASE, STANDBY, fails], Some(false)), (&[DATABASE, STANDBY, fails, DIVERGED], Some(true))],
+    );
+}
+
+#[test]
 fn standby_that_was_in_charge_is_left_behind() {
     let was_in_charge: Change = |case| record(case).in_charge = Some(crate::executable::Executable::new(1));
     let answer = |StartDecision { duty, member, .. }| {

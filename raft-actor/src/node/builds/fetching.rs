@@ -159,7 +159,8 @@ impl Fetching {
             if progress.database.is_some() && wants > own {
                 wants = wants.max(useful_from);
             }
-            useful_from
+            // A member that has missed a verdict may offer a state that the verdict rejects.
+            if serving.is_some() { useful_from } else { useful_from.max(setup.settled_at) }
         } else if has_halted_before_switch {
             group.charge.since.max(cx.raft.applied().next())
         } else {

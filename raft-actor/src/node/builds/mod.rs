@@ -85,6 +85,8 @@ pub(crate) struct BuildSetup {
     /// Whether the host has several groups, which share the time of its stop.
     pub(crate) is_one_of_several: bool,
     pub(crate) charge: Charge,
+    /// The last verdict or repair that has named this member's state before this run, or zero.
+    pub(crate) settled_at: LogIndex,
     /// `None` unless the member starts as a standby. Only its [`Service`](super::condition::Service) has the later progress.
     pub(crate) standby: Option<StandbyProgress>,
 }

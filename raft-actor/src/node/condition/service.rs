@@ -17,7 +17,7 @@
 
 use raft_actor_core::LogIndex;
 
-use crate::builds::{LoadOutcome, StandbyProgress};
+use crate::builds::StandbyProgress;
 use crate::handle::{Fault, FaultCause};
 
 /// What a member knows of its state machine. In every state, the member votes, stores the log and forwards writes.
@@ -325,7 +325,8 @@ impl Service {
     pub(in crate::node) fn may_give_state(&self) -> bool {
         match self {
             Self::Serving => true,
-            // Its state is right, although it ends early. If it gave nothing, the sources of two repairs would wait for each other.
+            // Unless a verdict has rejected it, its state only ends early. If it gave nothing, the sources of two repairs would wait for
+            // each other.
             Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => !self.has_rejected_state(),
             // Its state may be wrong, or its build does not fit the log.
             Self::Diverged(_) | Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => false,
@@ -339,7 +340,7 @@ impl Service {
     pub(in crate::node) fn may_offer_snapshot(&self) -> bool {
         match self {
             Self::Serving | Self::TakingCharge => true,
-            Self::Standby(progress) => !has_diverged_snapshot(progress),
+            Self::Standby(progress) => !progress.is_rejected,
             // The next build must not begin with a state that is wrong, or is about to be replaced.
             Self::Diverged(_) | Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => false,
             Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) | Self::StoppedStandby { .. } => false,
@@ -355,8 +356,8 @@ impl Service {
             // Its snapshot is older than the halt, but may be younger than a verdict.
             Self::AwaitsRepair(_) | Self::AwaitsSnapshot(_) => !self.has_rejected_state(),
             Self::Undecodable(_) | Self::ReplayDiffers(_) | Self::Panicked(_) => !self.has_rejected_state(),
-            Self::Standby(progress) => !has_diverged_snapshot(progress),
-            Self::StoppedStandby { progress: Some(progress), .. } if has_diverged_snapshot(progress) => false,
+            Self::Standby(progress) => !progress.is_rejected,
+            Self::StoppedStandby { progress: Some(progress), .. } if progress.is_rejected => false,
             Self::StoppedStandby { stop, .. } => stop.may_send_snapshot_as_leader(),
         }
     }
@@ -375,9 +376,4 @@ impl Service {
             Self::StoppedStandby { stop, .. } => stop.way_past_repair(),
         }
     }
-}
-
-/// Returns whether a standby's snapshot is one of a state that had diverged.
-fn has_diverged_snapshot(progress: &StandbyProgress) -> bool {
-    progress.load == LoadOutcome::Diverged
 }

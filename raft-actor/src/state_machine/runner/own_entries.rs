@@ -1,6 +1,6 @@
 //! Applies the entries that the library writes for itself. The runner's position is already that of the entry.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 
 use raft_actor_core::{LogIndex, NodeId};
 
@@ -14,6 +14,7 @@ use crate::state_machine::api::schema::OwnSchema;
 use crate::state_machine::formats::entry::{DateEntry, PreambleEntry, Tick};
 use crate::state_machine::formats::versions::Versions;
 use crate::state_machine::parts::disk_commits::erase_derived;
+use crate::state_machine::parts::guard::StateGuard;
 use crate::state_machine::parts::replies::{BatchReplies, CommandOutcome};
 use crate::verdict::Verdict;
 
@@ -78,6 +79,12 @@ impl<S: StateMachine> MachineRunner<S> {
         }
         self.state.rollbacks.has_diverged = !self.service.serves();
         self.fail_waiting_callers(replies);
+        // A database that has committed this entry would never meet it again.
+        if self.state.machine.on_disk().is_some() && !self.guard.with(StateGuard::ensure_stop_is_stored) {
+            let source =
+                io::Error::other("the state record cannot be written; check the disk, and start this node again");
+            return Err(MachineError::Failed { action: "record that a check has stopped it", source }.into());
+        }
         Ok(self.state.commit_if_alone()?)
     }
 

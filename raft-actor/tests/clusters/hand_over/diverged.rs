@@ -124,6 +124,30 @@ fn release_needs_no_later_check_after_one_without_a_voter() {
 }
 
 #[test]
+fn named_standby_takes_no_snapshot_of_a_member_that_has_missed_the_verdict() {
+    in_virtual_time(async {
+        let site = Site::new(5);
+        // With a chosen interval, a quiet node takes no snapshot.
+        let old = |id, fee| start_with_fee(site.host(id, OLD).snapshot_every(1_000), fee);
+        let nodes = join_all((1..).zip([0, 0, 0, 2, 5]).map(|(id, fee)| old(id, fee))).await;
+        site.clock.sleep(SETTLING).await;
+        nodes[0].admin().transfer_leadership(nodes[0].status().node_id).await.expect("it is up to date");
+        nodes[0].write(()).await.expect("all nodes run");
+        assert_eq!(nodes[4].read(()).await.expect("no check has run yet"), 95);
+        nodes[4].shutdown().await;
+        nodes[0].admin().check_state().await.expect("a majority runs");
+        site.clock.sleep(SETTLING).await;
+        assert!(nodes[0].status().snapshot_index < nodes[4].status().snapshot_index);
+        join_all(nodes[..4].iter().map(|node| site.kill(node))).await;
+
+        let standbys = join_all((1..=5).map(|id| start_with_fee(site.host(id, NEW), 0))).await;
+        site.clock.sleep(SETTLING).await;
+        standbys[0].shutdown().await;
+        assert_eq!(old(1, 0).await.read(()).await.expect("the old build serves"), 100);
+    });
+}
+
+#[test]
 fn release_follows_the_repair_of_a_group_that_has_stopped() {
     for (source, sum) in [(1, 99), (2, 100)] {
         in_virtual_time(async {

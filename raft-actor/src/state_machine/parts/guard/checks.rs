@@ -84,10 +84,11 @@ impl Checks {
         if check <= self.recorded_at {
             return None;
         }
+        // A check without a digest must not keep the state of an earlier one from being recorded.
+        let candidate = setup.digests.as_ref()?.take_candidate(check)?;
         self.recorded_at = check;
-        let candidate = setup.digests.as_ref()?.take_candidate(check);
         // A state on disk has no replay that could be compared.
-        if setup.rules.is_in_memory { candidate } else { None }
+        setup.rules.is_in_memory.then_some(candidate)
     }
 
     /// Applies the verdict at the entry `index`.

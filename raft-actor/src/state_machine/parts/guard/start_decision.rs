@@ -44,6 +44,8 @@ pub(crate) struct FoundRecord {
     /// The verdict that has stopped this member, and the message for the operator.
     pub(crate) diverged: Option<(LogIndex, String)>,
     pub(super) stop: Stop,
+    /// The last verdict or repair that has named this member's state.
+    pub(super) settled_at: Option<LogIndex>,
     /// Whether the member may have answered a write from its state.
     pub(super) has_answered: bool,
     /// The last entry whose result comes from an earlier build than the recorded one.
@@ -99,6 +101,8 @@ pub(crate) struct GuardStart {
     pub(crate) refusal: Option<Fault>,
     /// Whether this build is the last one that has been in charge on this disk.
     pub(crate) has_been_in_charge: bool,
+    /// See [`FoundRecord::settled_at`].
+    pub(crate) settled_at: LogIndex,
     pub(crate) state: StateAtStart,
 }
 
@@ -213,7 +217,8 @@ impl GuardStart {
         };
         let has_been_in_charge = start.was_in_charge() || (record.takes_charge_at.is_some() && rules.build.is_some());
         let state = start.state(&phase, database);
-        Self { applied: found.applied, phase, database, record, refusal, has_been_in_charge, state }
+        let settled_at = start.record.settled_at.unwrap_or_default();
+        Self { applied: found.applied, phase, database, record, refusal, has_been_in_charge, settled_at, state }
     }
 
     /// Returns whether the guard keeps the version of the data directory from rising, so that the earlier build can return.

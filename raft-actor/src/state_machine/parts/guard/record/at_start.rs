@@ -53,6 +53,7 @@ impl RecordFile {
             stop_state: found.at_stop.map(|id| id.position.index),
             diverged: found.diverged.clone(),
             stop: found.stop,
+            settled_at: found.settled_at,
             has_answered: found.has_answered,
             inherited_through: found.inherited.through,
             is_rebuilding: found.inherited.is_rebuilding,
