@@ -104,6 +104,7 @@ pub const DATE_AND_RANDOM: u32 = 6;
 pub const TEXT_COLUMNS: u32 = 7;
 
 /// Since 0.2.0. A shard and a state on disk can have a build in charge. A group rises to this revision before its first switch.
+/// A shard also keeps each new entity that has a digest.
 pub const ONE_BUILD_BY_DEFAULT: u32 = 8;
 
 /// The newest revision that this version of the library understands. It rises with later versions.

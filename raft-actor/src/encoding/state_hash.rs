@@ -1,8 +1,8 @@
 //! Hashes a value by what serde writes for it, so that members can compare their states.
 //!
 //! A `HashMap` or a `HashSet` has another order in each process, and serde writes a set like a list. So the order counts
-//! only where it is known to mean something: in tuples, arrays, slices, `Vec` and `VecDeque`. A program may still
-//! save a `HashMap` through a `Vec`, so a state has a second hash, in which the order of no list counts.
+//! only where it is known to mean something: in tuples, arrays, slices, `Vec`, `VecDeque` and the events of a feed.
+//! A program may still save a `HashMap` through a `Vec`, so a state has a second hash, in which the order of no list counts.
 
 use std::any::{type_name, type_name_of_val};
 use std::cell::Cell;
@@ -127,6 +127,9 @@ struct ValueHasher<'a> {
     purpose: Purpose,
     /// Whether the order counts even if the next value is a collection of an unknown type.
     presumes_order: bool,
+    /// Whether the value holds the events of a feed in a state. Their order counts, but not in the hashes of fields, because earlier
+    /// builds have recorded those without it.
+    is_feed: bool,
     is_needed: &'a dyn Fn() -> bool,
     spot: Spot<'a>,
     /// See [`StateHash`](super::StateHash).
@@ -158,6 +161,7 @@ impl<'a> ValueHasher<'a> {
             depth: 0,
             purpose,
             presumes_order: false,
+            is_feed: false,
             is_needed,
             spot: Spot::default(),
             types: None,
@@ -173,7 +177,9 @@ impl<'a> ValueHasher<'a> {
         let content = name.trim_start_matches('&').strip_prefix("core::option::Option<");
         let is_plain_option =
             content.is_some_and(|content| content == "alloc::string::String>" || !content.contains(':'));
-        Self { presumes_order: self.purpose == Purpose::Change && !is_hash_table(name), is_plain_option, ..self }
+        let presumes_order = self.purpose == Purpose::Change && !is_hash_table(name);
+        let is_feed = self.purpose == Purpose::State && name.starts_with("raft_actor::collections::small::SmallQueue<");
+        Self { presumes_order, is_feed, is_plain_option, ..self }
     }
 
     fn note_name(self, name: &str) {
@@ -236,7 +242,7 @@ impl ItemHasher<'_> {
 
     fn add_to_list(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.inner.add(1);
-        self.next = self.inner.part(0).at(if self.is_ordered { self.count } else { 0 });
+        self.next = self.inner.part(0).at(if self.is_ordered && !self.outer.is_feed { self.count } else { 0 });
         self.add(value, 0).map(drop)
     }
 
@@ -388,7 +394,7 @@ impl<'a> Serializer for ValueHasher<'a> {
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<ItemHasher<'a>, Error> {
-        self.items("[", self.presumes_order)
+        self.items("[", self.presumes_order || self.is_feed)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, list: I) -> Result<Hashes, Error> {

@@ -203,6 +203,12 @@ impl HostActor {
             state: past.facts(&loaded, is_emptied),
         });
 
+        let is_alone = recovered.log.configuration().members().len() == 1;
+        if is_emptied && !traits.is_in_memory && is_alone && loaded.covered.position < recovered.log.last() {
+            crate::log::warn!(node = %resources.node, %group,
+                "this node fills its database again from the log, and no other node can compare the result. If a command was not \
+                 deterministic, it may now give another result than before");
+        }
         self.liveness.add_group(&config.settings, clock.now());
         self.enter_group(group, &config, decision.entry);
         let permission = self.inbound.gate.voting_permission(group);

@@ -80,10 +80,14 @@ fn check_groups(members: &[&RaftAdmin]) -> Option<String> {
     let mut checks = pin!(tokio::task::unconstrained(join_all(checks)));
     let checks = look_until(2 * CHECK_TIMEOUT, || checks.as_mut().now_or_never()).unwrap_or_default();
     let mut unchecked = BTreeSet::from_iter(members.iter().map(|member| member.group()));
-    unchecked.retain(|group| !checks.iter().any(|(its, check)| its == group && check.is_ok()));
+    for (group, check) in &checks {
+        if check.as_ref().is_ok_and(|check| !check.digests.is_empty()) {
+            unchecked.remove(group);
+        }
+    }
     for group in unchecked {
         eprintln!(
-            "the last commands of group {group} were not compared, because it could not run a state check at the end of the test"
+            "the last commands of group {group} were not compared, because it could not run a state check at the end of the test, or its digest has failed"
         );
     }
     checks.into_iter().find_map(|(_, check)| check.ok()?.advice)

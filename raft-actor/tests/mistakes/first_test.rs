@@ -42,6 +42,8 @@ struct Raffle {
     free: Tickets,
     queue: Vec<u32>,
     listed: Listed,
+    news: Feed<u32>,
+    poster: raft_actor::Bytes,
     sold_at: u64,
     /// The digest leaves this out.
     seen_at: u64,
@@ -52,7 +54,9 @@ enum Step {
     Print,
     Draw,
     LineUp,
+    Announce,
     List,
+    ListTwoBesidePoster,
     Sell,
     Look,
 }
@@ -63,12 +67,17 @@ impl StateMachine for Raffle {
     type Query = ();
     type Answer = ();
 
-    fn apply(&mut self, _: &mut ApplyContext<'_>, step: Step) {
+    fn apply(&mut self, ctx: &mut ApplyContext<'_>, step: Step) {
         match step {
             Step::Print => self.free.extend(0..1_000),
             Step::Draw => self.queue.extend(self.free.iter().take(10)),
             Step::LineUp => self.queue.extend(&self.free),
+            Step::Announce => self.free.iter().for_each(|ticket| _ = self.news.push(*ticket, ctx)),
             Step::List => self.listed.0.extend(0..100),
+            Step::ListTwoBesidePoster => {
+                self.listed = Listed::from(vec![1, 2]);
+                self.poster = vec![7; 1 << 20].into();
+            }
             Step::Sell => self.sold_at = clock(),
             Step::Look => self.seen_at = clock(),
         }
@@ -107,7 +116,7 @@ async fn test_fails_by_default_and_one_call_turns_that_off() {
 
 #[actix_rt::test]
 async fn first_handler_that_depends_on_the_order_of_a_set_is_named() {
-    for (step, name) in [(Step::Draw, "Draw"), (Step::LineUp, "LineUp")] {
+    for (step, name) in [(Step::Draw, "Draw"), (Step::LineUp, "LineUp"), (Step::Announce, "Announce")] {
         let message = failure(builder(), [Step::Print, step, Step::Sell]).await.expect("the orders differ");
         assert!(message.contains(&format!(r#"after the command "{name}""#)), "{message}");
     }
@@ -116,6 +125,11 @@ async fn first_handler_that_depends_on_the_order_of_a_set_is_named() {
 #[actix_rt::test]
 async fn sets_and_values_outside_the_digest_fail_no_test() {
     assert_eq!(failure(builder(), [Step::Print, Step::List, Step::Look]).await, None);
+}
+
+#[actix_rt::test]
+async fn small_set_that_is_saved_as_a_list_fails_no_test_of_a_large_state() {
+    assert_eq!(failure(builder(), (0..50).map(|_| Step::ListTwoBesidePoster)).await, None);
 }
 
 #[actix_rt::test]

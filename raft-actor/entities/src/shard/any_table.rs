@@ -49,6 +49,8 @@ pub trait AnyEntity: Any + Send + Sync {
     fn erase_through(&mut self, ctx: &QueryContext, through: LogIndex);
     /// Returns a hash that changes with the state.
     fn state_hash(&self) -> Option<u64>;
+    /// Returns whether a check compares only a digest of it.
+    fn has_digest(&self) -> bool;
     /// Returns a clone, which is not shared yet.
     fn unshared_clone(&self) -> SharedEntity;
     /// Returns what others may still read.

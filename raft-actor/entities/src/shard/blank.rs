@@ -4,7 +4,7 @@
 //! entity with such a field stays.
 //!
 //! **Members agree.** Each compares the same value before and after the handler, so a field that only its build has does not matter. Nor
-//! does the order in a hash table that the handler has rebuilt.
+//! does the order in a hash table that the handler has rebuilt. An entity with a digest has values that may differ, so it always stays.
 
 use super::any_table::{Place, SharedEntity};
 use super::old_rules::OldRule;
@@ -25,7 +25,11 @@ impl Blank {
     /// Returns `None` if the shard has to keep the entity in any case.
     pub(super) fn at(place: Place, state: &ShardState) -> Option<Self> {
         let table = (!state.follows(OldRule::BlankEntities)).then_some(&state.contents.tables[place.table])?;
-        Some(Self(place, table.get(place.position).state_hash()?))
+        let entity = table.get(place.position);
+        if !state.follows(OldRule::BlankEntitiesWithDigests) && entity.has_digest() {
+            return None;
+        }
+        Some(Self(place, entity.state_hash()?))
     }
 
     pub(super) fn has_stayed(&self, state: &ShardState) -> bool {

@@ -65,6 +65,10 @@ impl<E: Entity> AnyEntity for E {
         remote::fingerprint_in_order(self).ok()
     }
 
+    fn has_digest(&self) -> bool {
+        self.digest().is_some()
+    }
+
     fn unshared_clone(&self) -> SharedEntity {
         Arc::new(self.clone())
     }

@@ -31,6 +31,12 @@ impl Door {
         self.visited_at = clock();
     }
 
+    /// Leaves the default value on every second member.
+    fn glance(&mut self) {
+        static GLANCES: AtomicU64 = AtomicU64::new(0);
+        self.visited_at = GLANCES.fetch_add(1, Ordering::Relaxed) % 2;
+    }
+
     fn guess(&mut self) {
         self.visits = clock();
     }
@@ -61,6 +67,7 @@ async fn check_compares_only_the_digest_of_an_entity() -> Outcome {
     let cluster = LocalEntityCluster::<House>::start_comparing_for(3, EntityOptions::new(1), Duration::ZERO).await?;
     let house = cluster.node(1).with_timeout(PATIENCE);
     house.door("front").visit().await?;
+    house.door("cellar").glance().await?;
     assert!(agree(&cluster).await?);
     house.door("front").guess().await?;
     assert!(!agree(&cluster).await?);

@@ -76,7 +76,7 @@ pub struct Digest {
 impl Digest {
     /// Hashes what serde writes for a copy of the state, or of the parts that matter.
     ///
-    /// The order of items counts in tuples, arrays, slices, `Vec` and `VecDeque`. It does not count in other collections, so
+    /// The order of items counts in tuples, arrays, slices, `Vec`, `VecDeque` and a `Feed`. It does not count in other collections, so
     /// a `HashMap` or a `HashSet` causes no false alarm.
     pub fn of(state: impl Serialize + Send + 'static) -> Self {
         Self::new(Content::Value(ValueToHash::new(state)))

@@ -147,11 +147,19 @@ impl Operator<'_> {
         Ok(states)
     }
 
-    /// Forces a repair from the stopped member with the longest log, if no member that serves can get the whole log.
+    /// Forces a repair from the stopped member with the longest log, if no member that serves can get the whole log. Also repairs from the
+    /// only member that serves, if that has to leave, because the group refuses its removal until then.
     fn end_outage(&mut self, till: u64) -> Option<Repair> {
         let statuses = Vec::from_iter(self.machines.ids().into_iter().filter_map(|node| self.status(node, till)));
         let voters = || statuses.iter().filter(|status| status.voters.contains(&status.node_id));
         let cause = |status: &Status| self.cause(status.node_id, till);
+        let serving = Vec::from_iter(voters().filter(|its| cause(its) != Some(FaultCause::Diverged)));
+        if let [only] = serving[..]
+            && only.cannot_apply.is_none()
+            && self.machines.is_leaving(only.node_id)
+        {
+            return Some(self.repair(till, only.node_id, true, TICK * OUTAGE_TICKS));
+        }
         let stopped =
             voters().filter(|its| matches!(cause(its), Some(FaultCause::Diverged | FaultCause::AwaitsRepair)));
         // A log that a snapshot has emptied shows no term, so the committed entries count first.

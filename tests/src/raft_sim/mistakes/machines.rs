@@ -56,6 +56,10 @@ impl Machines {
         self.joining.contains_key(&node)
     }
 
+    pub(in crate::raft_sim) fn is_leaving(&self, node: NodeId) -> bool {
+        self.leaving.is_some_and(|(leaving, _)| leaving == node)
+    }
+
     /// Returns a server that can replace `old`, which leaves once that one has [joined](Self::join).
     pub(in crate::raft_sim) fn take_spare_for(&mut self, old: NodeId) -> Option<NodeId> {
         if !self.are_settled() {

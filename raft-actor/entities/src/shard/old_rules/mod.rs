@@ -40,6 +40,8 @@ pub(crate) enum OldRule {
     NoGuardedCalls,
     /// No build is in charge of a shard, so each member runs the commands with its own.
     NoBuildInCharge,
+    /// A new entity with a digest is dropped like any other, although values that may differ between the members decide that.
+    BlankEntitiesWithDigests,
 }
 
 impl OldRule {
@@ -58,7 +60,7 @@ impl OldRule {
             Self::UnrecordedScans | Self::NoGuardedCalls => revision::GUARDED_ENTITIES,
             Self::NoKeys => revision::ENTITY_KEYS,
             Self::NoJobControl => revision::JOB_CONTROL,
-            Self::NoBuildInCharge => revision::ONE_BUILD_BY_DEFAULT,
+            Self::NoBuildInCharge | Self::BlankEntitiesWithDigests => revision::ONE_BUILD_BY_DEFAULT,
         };
         in_use < ends_at
     }

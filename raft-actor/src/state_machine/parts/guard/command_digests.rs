@@ -105,6 +105,7 @@ fn differs(machine: &dyn Guarded, mut own: StateHash, other: CommandDigest) -> b
     }
     // Only the order of a list differs. That proves nothing if the program saves a `HashMap` through a `Vec`.
     let digest = |state: &dyn AnyState| state.compared_digest();
-    StabilityTest { digest, is_explained: &|_| true, is_needed: &|| true }.run(machine.state().copy(), &mut own);
+    let test = StabilityTest { digest, is_explained: &|_| true, is_needed: &|| true };
+    test.run_thoroughly(machine.state().copy(), &mut own);
     !own.varies_only_in_order()
 }

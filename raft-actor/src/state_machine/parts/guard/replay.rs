@@ -218,8 +218,9 @@ impl ReplayCheck {
                 self.end(step, replay, outcome)
             }
             ReplayPhase::Unrecorded { after } => {
-                if has_unchecked {
-                    warn_of_unrecorded(after.next(), step.setup.rules.replays_through.index);
+                let through = step.setup.rules.replays_through.index;
+                if has_unchecked && after < through {
+                    warn_of_unrecorded(after.next(), through);
                     step.record.on_unrecorded_replayed();
                 }
                 Ok(false)

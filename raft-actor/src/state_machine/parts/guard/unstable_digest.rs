@@ -29,17 +29,26 @@ pub(crate) struct StabilityTest<'a> {
 impl StabilityTest<'_> {
     /// Notes in `hash`, which belongs to the state of `copy`, how it varies. A state that cannot be copied or loaded counts as stable.
     pub(crate) fn run(&self, copy: Option<Box<dyn AnyState>>, hash: &mut StateHash) {
+        self.run_within(LOADED_BYTES_MAX, copy, hash);
+    }
+
+    /// Like [`run`](Self::run), with all loads also for a large state. A comparison after each command would otherwise soon be unlucky.
+    pub(super) fn run_thoroughly(&self, copy: Option<Box<dyn AnyState>>, hash: &mut StateHash) {
+        self.run_within(usize::MAX, copy, hash);
+    }
+
+    fn run_within(&self, bytes_max: usize, copy: Option<Box<dyn AnyState>>, hash: &mut StateHash) {
         let Some(mut copy) = copy else { return };
-        if let (Err(error), _) = Unread::during(|| self.compare_loads(&mut *copy, hash)) {
+        if let (Err(error), _) = Unread::during(|| self.compare_loads(bytes_max, &mut *copy, hash)) {
             crate::log::debug!(%error, "the stability of the digest cannot be tested");
         }
     }
 
-    fn compare_loads(&self, copy: &mut dyn AnyState, hash: &mut StateHash) -> io::Result<()> {
+    fn compare_loads(&self, bytes_max: usize, copy: &mut dyn AnyState, hash: &mut StateHash) -> io::Result<()> {
         let mut saved = Vec::new();
         copy.write_state(&mut saved)?;
         let mut previous = hash.clone();
-        for load in 0..(LOADED_BYTES_MAX / saved.len().max(1)).clamp(LOADS.0, LOADS.1) {
+        for load in 0..(bytes_max / saved.len().max(1)).clamp(LOADS.0, LOADS.1) {
             copy.read_state(&mut saved.as_slice())?;
             let loaded = (self.digest)(copy).compute(self.is_needed)?;
             // Other values after the first load only show that the digest covers something that is not saved.
