@@ -72,7 +72,7 @@ impl StateMachine for Raffle {
             Step::Print => self.free.extend(0..1_000),
             Step::Draw => self.queue.extend(self.free.iter().take(10)),
             Step::LineUp => self.queue.extend(&self.free),
-            Step::Announce => self.free.iter().for_each(|ticket| _ = self.news.push(*ticket, ctx)),
+            Step::Announce => self.free.iter().for_each(|ticket| self.news.push(*ticket, ctx)),
             Step::List => self.listed.0.extend(0..100),
             Step::ListTwoBesidePoster => {
                 self.listed = Listed::from(vec![1, 2]);

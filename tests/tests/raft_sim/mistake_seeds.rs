@@ -22,6 +22,19 @@ fn no_mistake_changes_data_in_silence() {
     }
 }
 
+/// Each of these occurs in one or two seeds of a hundred.
+#[test]
+fn rare_replays_and_repairs_change_no_data() {
+    assert!(report(2, false).situations.replay_of_same_build_accepted > 0);
+    assert!(report(100, false).situations.build_changed_back_after_snapshot > 0);
+    assert!(report(2_027_011_020_138, false).situations.repair_source_was_outvoted_and_behind > 0);
+}
+
+#[test]
+fn purge_ends_although_a_restarted_host_has_named_a_removed_one() {
+    report(2_027_011_010_730, true);
+}
+
 #[test]
 fn same_seed_repeats_the_mistakes() {
     [false, true].into_iter().for_each(|entities| assert_eq!(report(1, entities), report(1, entities)));

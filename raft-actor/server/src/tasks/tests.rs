@@ -41,12 +41,16 @@ impl StateMachine for Till {
 async fn start(data: &TempDir) -> LocalCluster<Till> {
     let flaw = AtomicU64::new(1);
     let machine = move || Till { sum: 0, flaw: flaw.swap(0, Ordering::Relaxed) };
-    LocalCluster::<Till>::builder(3)
+    let cluster = LocalCluster::<Till>::builder(3)
         .data_dir(data.path())
         .compare_each_command(Duration::ZERO)
         .start(machine)
         .await
-        .expect("starts")
+        .expect("starts");
+    // If node 1 led, it would answer the payment, and the verdict would stop all members.
+    let second = cluster.node(2).with_timeout(PATIENCE);
+    second.transfer_leadership(raft_actor::NodeId::new(2)).await.expect("all nodes run");
+    cluster
 }
 
 /// Runs a task that waits for a sum of 1 000, and passes its error through `convert`. Also returns the number of its starts.

@@ -55,6 +55,8 @@ fn members_that_differ_get_no_build_in_charge_until_a_repair() {
         // The limit keeps the first switch back, as a member with an earlier library does.
         let limited = start(1, site.host(1, OLD).commands_version_max(0));
         let (limited, others) = tokio::join!(limited, join_all([2, 3].map(|id| start(id, site.host(id, OLD)))));
+        // If the odd member led, it would answer the write, and the verdict would stop all members.
+        limited.admin().transfer_leadership(raft_actor::NodeId::new(2)).await.expect("all nodes run");
         limited.write(()).await.expect("all nodes run");
         limited.shutdown().await;
         let first = start(1, site.host(1, OLD)).await;
