@@ -7,6 +7,7 @@
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
 
@@ -20,6 +21,22 @@ use tokio::time::Instant;
 #[derive(Debug, Clone)]
 pub struct Clock {
     source: ClockSource,
+    /// Only the hosts of a test's cluster have this.
+    skipped: Option<SkippedTime>,
+}
+
+/// The time that a test has skipped. It counts for the date and for the log time, and for no timeout. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct SkippedTime(Arc<AtomicU64>);
+
+impl SkippedTime {
+    pub(crate) fn add(&self, time: Duration) {
+        self.0.fetch_add(deadline_millis(time), Ordering::SeqCst);
+    }
+
+    pub(crate) fn get(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::SeqCst))
+    }
 }
 
 #[derive(Clone)]
@@ -84,12 +101,20 @@ impl Clock {
         // Read the boot time first, so that the clock that includes suspensions is never behind the clock that omits
         // them.
         let boot_time_at_start = boot_time();
-        Self { source: ClockSource::Machine { start: Instant::now(), boot_time_at_start } }
+        Self { source: ClockSource::Machine { start: Instant::now(), boot_time_at_start }, skipped: None }
     }
 
     /// Returns a clock that shows the time of `source`.
     pub fn of(source: Arc<dyn TimeSource>) -> Self {
-        Self { source: ClockSource::Given(source) }
+        Self { source: ClockSource::Given(source), skipped: None }
+    }
+
+    pub(crate) fn with_skipped(self, skipped: Option<SkippedTime>) -> Self {
+        Self { skipped, ..self }
+    }
+
+    pub(crate) fn skipped(&self) -> Option<&SkippedTime> {
+        self.skipped.as_ref()
     }
 
     /// Returns the time now.
@@ -152,7 +177,9 @@ impl Clock {
     #[expect(clippy::disallowed_methods, reason = "this is the place")]
     pub(crate) fn unix_ms(&self) -> u64 {
         match &self.source {
-            ClockSource::Machine { .. } => unix_millis(SystemTime::now()),
+            ClockSource::Machine { .. } => {
+                unix_millis(SystemTime::now() + self.skipped().map_or(Duration::ZERO, SkippedTime::get))
+            }
             ClockSource::Given(source) => millis(source.calendar_since_1970()),
         }
     }

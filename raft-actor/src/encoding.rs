@@ -49,7 +49,7 @@ pub(crate) use field_hashes::{Comparison, SizeInBuild, StateHash};
 use fingerprint::Fingerprint;
 use head::is_nested_less_than;
 pub(crate) use head::value_length;
-pub(crate) use json::{path_of_variant, to_json, variant_of};
+pub(crate) use json::{path_of_variant, split_variant, to_json, variant_of};
 use large_stack::on_large_stack;
 use reader::Reader;
 pub(crate) use state_hash::{NESTED, ValueToHash, hash_command, hash_in_order, hash_value, split_nested};
@@ -150,6 +150,12 @@ pub(crate) fn encode_into(value: &dyn Writable, out: &mut Vec<u8>) -> Result<(),
 pub(crate) fn encode_to_vec(value: &dyn Writable) -> Result<Vec<u8>, encode::Error> {
     let mut out = Vec::with_capacity(128);
     encode_into(value, &mut out).map(|()| out)
+}
+
+/// Encodes a value in the form in which types such as a UUID are texts.
+pub(crate) fn encode_readable(value: &dyn Writable) -> Result<Vec<u8>, encode::Error> {
+    let mut out = vec![NOT_PLAIN, READABLE];
+    write(value, EncodingForm::Readable, SHALLOW, &mut out).1.map(|()| out)
 }
 
 /// Like [`encode_into`], in a buffer of its own.

@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use raft_actor_core::Time;
 
-/// Upper limits of the buckets in microseconds. One more bucket holds everything above the last limit.
-const LIMITS_US: [u64; 16] = [
+/// Upper limits of the buckets in the units of their histogram. One more bucket holds everything above the last limit.
+const LIMITS: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000,
 ];
 
-/// Counts durations by size. Any thread can record and read. It never allocates.
+/// Counts durations by size. Any thread can record and read. It never allocates. Its unit is a microsecond by default.
 #[derive(Debug, Default)]
-pub(crate) struct Histogram {
-    buckets: [AtomicU64; LIMITS_US.len() + 1],
-    sum_us: AtomicU64,
+pub(crate) struct Histogram<const UNIT_NS: u32 = 1_000> {
+    buckets: [AtomicU64; LIMITS.len() + 1],
+    sum_units: AtomicU64,
 }
 
 impl Latency {
     /// Reads several histograms as one.
-    pub(crate) fn sum_of<'a>(histograms: impl Iterator<Item = &'a Histogram>) -> Self {
-        let total = Histogram::default();
-        for Histogram { buckets, sum_us } in histograms {
-            for (sum, part) in total.buckets.iter().zip(buckets).chain([(&total.sum_us, sum_us)]) {
+    pub(crate) fn sum_of<'a, const UNIT_NS: u32>(histograms: impl Iterator<Item = &'a Histogram<UNIT_NS>>) -> Self {
+        let total = Histogram::<UNIT_NS>::default();
+        for Histogram { buckets, sum_units } in histograms {
+            for (sum, part) in total.buckets.iter().zip(buckets).chain([(&total.sum_units, sum_units)]) {
                 sum.fetch_add(part.load(Ordering::Relaxed), Ordering::Relaxed);
             }
         }
@@ -32,13 +32,20 @@ impl Latency {
     }
 }
 
-impl Histogram {
+impl<const UNIT_NS: u32> Histogram<UNIT_NS> {
+    const UNITS_PER_SECOND: u64 = 1_000_000_000 / UNIT_NS as u64;
+
+    fn duration_of(units: u64) -> Duration {
+        Duration::new(units / Self::UNITS_PER_SECOND, (units % Self::UNITS_PER_SECOND) as u32 * UNIT_NS)
+    }
+
     /// Records that each of `count` events took this long.
     pub(crate) fn record(&self, took: Duration, count: u64) {
-        let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let bucket = LIMITS_US.partition_point(|limit| *limit < us);
+        let of_seconds = took.as_secs().saturating_mul(Self::UNITS_PER_SECOND);
+        let units = of_seconds.saturating_add((took.subsec_nanos() / UNIT_NS).into());
+        let bucket = LIMITS.partition_point(|limit| *limit < units);
         self.buckets[bucket].fetch_add(count, Ordering::Relaxed);
-        self.sum_us.fetch_add(us.saturating_mul(count), Ordering::Relaxed);
+        self.sum_units.fetch_add(units.saturating_mul(count), Ordering::Relaxed);
     }
 
     /// Returns the histogram's counts. They are read one by one, so an event that is recorded meanwhile may be in only
@@ -46,14 +53,14 @@ impl Histogram {
     pub(crate) fn read(&self) -> Latency {
         let counts: Vec<u64> = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         let mut count = 0;
-        let up_to = LIMITS_US.into_iter().zip(&counts).map(|(limit, more)| {
+        let up_to = LIMITS.into_iter().zip(&counts).map(|(limit, more)| {
             count += more;
-            (Duration::from_micros(limit), count)
+            (Self::duration_of(limit), count)
         });
         Latency {
             up_to: up_to.collect(),
             count: counts.iter().sum(),
-            sum: Duration::from_micros(self.sum_us.load(Ordering::Relaxed)),
+            sum: Self::duration_of(self.sum_units.load(Ordering::Relaxed)),
         }
     }
 }
@@ -128,7 +135,7 @@ mod tests {
 
     #[test]
     fn histogram_buckets_are_cumulative() {
-        let histogram = Histogram::default();
+        let histogram: Histogram = Histogram::default();
         histogram.record(Duration::from_micros(100), 1);
         histogram.record(Duration::from_micros(101), 2);
         histogram.record(Duration::from_secs(60), 1);

@@ -194,6 +194,7 @@ mod member_recipient;
 pub mod messages;
 mod metrics;
 pub mod migrations;
+mod named_queries;
 pub mod nested;
 mod node;
 mod observer;
@@ -271,8 +272,8 @@ struct StateMachinesDoctests;
 struct MixedBuildsDoctests;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/guide/ACTORS.md")]
-struct ActorsDoctests;
+#[doc = include_str!("../../docs/guide/TABLES.md")]
+struct TablesDoctests;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/SEVERAL_ACTORS.md")]

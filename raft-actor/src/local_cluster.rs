@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use raft_actor_core::{GroupId, NodeId, Settings};
 
+use crate::clock::SkippedTime;
 use crate::handle::{RaftAdmin, RaftHandle};
 use crate::host::group_options::founded_by_majority;
 use crate::host::{
@@ -17,8 +18,10 @@ use crate::log_storage::LogError;
 use crate::state_machine::StateMachine;
 use crate::transport::LocalNetwork;
 
+mod skipping;
 mod test_comparison;
 
+pub use skipping::advance;
 pub use test_comparison::TestComparison;
 
 /// A cluster whose nodes all run in this process. Their ids begin at 1.
@@ -80,6 +83,7 @@ pub struct LocalCluster<S: StateMachine> {
     starts: u64,
     directory: Option<tempfile::TempDir>,
     comparison: Option<TestComparison>,
+    skipped: SkippedTime,
 }
 
 /// How long a test waits for a comparison of the states.
@@ -188,6 +192,7 @@ impl LocalClusterBuilder {
             starts: 0,
             directory,
             comparison,
+            skipped: SkippedTime::default(),
             builder: self,
         };
         for node in cluster.founders() {
@@ -367,6 +372,57 @@ impl<S: StateMachine> LocalCluster<S> {
         }
     }
 
+    /// Lets the [log time](crate::ApplyContext::time) and [the date](crate::date_and_random) of all nodes jump ahead, and waits until the
+    /// timers that are then due have fired. No election and no call times out. Only a test's cluster can do this.
+    ///
+    /// All that counts log time follows: idempotency keys end, feeds age, and a job that is running loses its claim and is repeated. A session
+    /// ends only if you have chosen its [lifetime](LocalClusterBuilder::session_lifetime). A handler sees the time after the jump, so a timer that
+    /// sets itself again fires once; advance in a loop for each of its turns. A jump of more than 20 days is made in steps of that length.
+    /// A [data directory](LocalClusterBuilder::data_dir) keeps the later date.
+    ///
+    /// # Panics
+    /// If a group has no leader for a minute, or `time` is more than a thousand years.
+    ///
+    /// ```
+    /// use raft_actor::prelude::*;
+    /// use std::time::Duration;
+    ///
+    /// #[replicated]
+    /// #[derive(Default)]
+    /// struct Ticket {
+    ///     is_late: bool,
+    ///     deadline: Timers<ticket::Escalate>,
+    /// }
+    ///
+    /// #[handlers]
+    /// impl Ticket {
+    ///     fn open(&mut self, ctx: &mut ApplyContext<'_>) {
+    ///         self.deadline.set(ticket::Escalate, Duration::from_secs(4 * 3600), ctx);
+    ///     }
+    ///
+    ///     fn escalate(&mut self) {
+    ///         self.is_late = true;
+    ///     }
+    ///
+    ///     fn is_late(&self) -> bool {
+    ///         self.is_late
+    ///     }
+    /// }
+    ///
+    /// # #[actix_rt::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let cluster = LocalCluster::<Ticket>::start(3).await?;
+    /// cluster.node(1).open().await?;
+    /// cluster.advance(Duration::from_secs(4 * 3600)).await;
+    /// assert!(cluster.node(2).is_late().await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn advance(&self, time: Duration) {
+        let members_of = |group| self.members_of(GroupId::new(group)).map(RaftHandle::admin).collect();
+        advance(&self.skipped, &Vec::from_iter((1..=self.builder.groups).map(members_of)), time).await;
+    }
+
     /// Returns the network between the nodes. You can cut its links.
     pub fn network(&self) -> &LocalNetwork {
         &self.network
@@ -412,6 +468,7 @@ impl<S: StateMachine> LocalCluster<S> {
             .found_if_empty()
             .member(member)
             .placement(if self.builder.apply_inline { placement.apply_inline() } else { placement });
+        let builder = builder.skip_time_with(&self.skipped);
         let builder = if self.joined.contains(&id) { builder.join() } else { builder };
         let builder = match self.data_dir() {
             Some(path) => builder.data_dir(path.join(id.to_string())).log_segment_bytes(LOG_SEGMENT_BYTES),

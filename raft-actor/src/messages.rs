@@ -66,7 +66,13 @@
 
 use actix::Message;
 
-use crate::state_machine::{ApplyContext, QueryContext, StateMachine};
+#[cfg(doc)]
+use crate::state_machine::StateMachine;
+use crate::state_machine::{ApplyContext, QueryContext};
+
+mod handles;
+
+pub use handles::{HandlesCommand, HandlesQuery};
 
 /// Handles a message that changes the state. The [rules of `apply`](StateMachine) hold for it.
 #[diagnostic::on_unimplemented(message = "`{Self}` lacks `impl Update<{M}>`, which its commands or timers need")]
@@ -80,43 +86,6 @@ pub trait Update<M: Message> {
 pub trait Answer<Q: Message> {
     /// Answers the message, on one member.
     fn answer(&self, query: Q, ctx: &QueryContext) -> Q::Result;
-}
-
-/// Says which command of a state machine a message is. [`replicated_actor!`](crate::replicated_actor) implements it. A
-/// state machine with an enum of its own implements it by hand, and keeps its stored bytes.
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` does not handle the command `{M}`",
-    note = "give it a handler with `&mut self`; if it is a query, send it with `ask`",
-    note = "in `replicated_actor!`, list it under `commands`, and the field of an outbox under `outboxes`"
-)]
-pub trait HandlesCommand<M: Message>: StateMachine {
-    /// Returns the command for a message.
-    fn wrap_command(message: M) -> Self::Command;
-
-    /// Returns the result in a response, or `None` if it is the response to another message.
-    fn unwrap_response(response: Self::Response) -> Option<M::Result>;
-
-    /// Returns the message in a command, or `None` if it is another one. Only a unit test that looks at sent messages needs this.
-    ///
-    /// # Panics
-    /// Unless it is implemented.
-    fn unwrap_command(_command: Self::Command) -> Option<M> {
-        panic!("this test needs HandlesCommand::unwrap_command for {}", std::any::type_name::<M>())
-    }
-}
-
-/// Says which query of a state machine a message is, as [`HandlesCommand`] does for commands.
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` does not handle the query `{Q}`",
-    note = "give it a handler with `&self`; if it is a command, send it with `call`",
-    note = "in `replicated_actor!`, list it under `queries`"
-)]
-pub trait HandlesQuery<Q: Message>: StateMachine {
-    /// Returns the query for a message.
-    fn wrap_query(query: Q) -> Self::Query;
-
-    /// Returns the result in an answer, or `None` if it is the answer to another message.
-    fn unwrap_answer(answer: Self::Answer) -> Option<Q::Result>;
 }
 
 /// Implements [`StateMachine`] for a state that handles [typed messages](crate::messages).
@@ -158,14 +127,26 @@ pub trait HandlesQuery<Q: Message>: StateMachine {
 #[macro_export]
 macro_rules! replicated_actor {
     // Each local name begins with two underscores, because hygiene does not separate a variable from a user's unit struct or constant.
-    (@fire $state:ident.$field:ident, $ctx:ident) => {
+    (@measure $actor:ty, $kind:literal $name:ident: $call:expr) => {{
+        use $crate::messages::support::kinds_of_results::*;
+        static __SITE: $crate::messages::support::HandlerSite =
+            $crate::messages::support::HandlerSite::new(::core::stringify!($actor), ::core::stringify!($name), $kind);
+        let __began = __SITE.begin();
+        let __returned = $crate::messages::support::Returned($call);
+        __SITE.end(__began, (&__returned).is_error());
+        __returned.0
+    }};
+    (@fire $actor:ty, $state:ident.$field:ident, $ctx:ident) => {
         if let ::core::option::Option::Some(__message) = $state.$field.pop_due($ctx)
             .filter(|__due| $crate::messages::support::begin_timer($ctx, ::core::stringify!($field), __due))
         {
             use $crate::messages::support::kinds_of_results::*;
             static __HAS_WARNED: ::core::sync::atomic::AtomicBool = ::core::sync::atomic::AtomicBool::new(false);
             let __name = ::core::any::type_name_of_val(&__message);
-            if (&$crate::messages::support::Returned($crate::messages::Update::update($state, __message, $ctx))).is_error() {
+            let __result = $crate::replicated_actor!(
+                @measure $actor, "timer" $field: $crate::messages::Update::update($state, __message, $ctx)
+            );
+            if (&$crate::messages::support::Returned(__result)).is_error() {
                 $crate::messages::support::log_error_of_timer(__name, &__HAS_WARNED);
             }
         }
@@ -326,11 +307,11 @@ macro_rules! replicated_actor {
                             __ctx,
                             &|| __state.$timers.next_deadline().map(|__at| (__at, __state.$timers.count_due(__at)))
                         );
-                        $crate::replicated_actor!(@fire __state.$timers, __ctx);
+                        $crate::replicated_actor!(@fire $state, __state.$timers, __ctx);
                     })*
                     $(Some(__TimerField::$dates) => {
                         $crate::attributes::support::identify_date_timer(__ctx, &__state.$dates);
-                        $crate::replicated_actor!(@fire __state.$dates, __ctx);
+                        $crate::replicated_actor!(@fire $state, __state.$dates, __ctx);
                     })*
                     _ => {}
                 }
@@ -407,9 +388,10 @@ macro_rules! replicated_actor {
                     })*
                     let __response = match __command {
                         $(__Command::$command(__message) => {
-                            __Response::$command(
+                            __Response::$command($crate::replicated_actor!(
+                                @measure $state, "command" $command:
                                 $crate::messages::Update::<$command_type>::update(self, __message, __ctx)
-                            )
+                            ))
                         })*
                         __Command::__Alarm => {
                             let __fields = __support::unnamed_fields(__listed_timers(__ctx.version()), __ctx);
@@ -435,7 +417,10 @@ macro_rules! replicated_actor {
                 fn query_at(&self, __ctx: &$crate::QueryContext, __query: __Query) -> __Answer {
                     match __query {
                         $(__Query::$query(__query) => {
-                            __Answer::$query($crate::messages::Answer::<$query_type>::answer(self, __query, __ctx))
+                            __Answer::$query($crate::replicated_actor!(
+                                @measure $state, "query" $query:
+                                $crate::messages::Answer::<$query_type>::answer(self, __query, __ctx)
+                            ))
                         })*
                         $(__Query::$variant(__query) => {
                             __Answer::$variant(
@@ -511,6 +496,14 @@ macro_rules! replicated_actor {
                     __Command::$command(__message)
                 }
 
+                fn command_name() -> &'static str {
+                    ::core::stringify!($command)
+                }
+
+                fn index_of(__response: &Self::Response) -> Option<$crate::LogIndex> {
+                    Some(__response.index)
+                }
+
                 #[inline]
                 fn unwrap_command(__command: __Command) -> Option<$command_type> {
                     if let __Command::$command(__message) = __command { Some(__message) } else { None }
@@ -529,6 +522,10 @@ macro_rules! replicated_actor {
             $(impl $crate::messages::HandlesQuery<$query_type> for $state {
                 fn wrap_query(__query: $query_type) -> __Query {
                     __Query::$query(__query)
+                }
+
+                fn query_name() -> &'static str {
+                    ::core::stringify!($query)
                 }
 
                 fn unwrap_answer(__answer: __Answer) -> Option<<$query_type as __support::Message>::Result> {

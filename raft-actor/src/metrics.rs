@@ -71,12 +71,17 @@ impl Metrics {
 
     /// Adds a histogram of durations.
     pub(crate) fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
+        self.labelled_histogram(name, help, "", latency);
+    }
+
+    /// `labels`: additional ones, which begin with a comma.
+    pub(crate) fn labelled_histogram(&mut self, name: &str, help: &str, labels: &str, latency: &Latency) {
         let limits = latency.up_to.iter().map(|(limit, count)| (limit.as_secs_f64().to_string(), *count));
         for (limit, count) in limits.chain([("+Inf".to_owned(), latency.count)]) {
-            self.sample([name, help, "histogram"], "_bucket", &format!(",le=\"{limit}\""), count);
+            self.sample([name, help, "histogram"], "_bucket", &format!("{labels},le=\"{limit}\""), count);
         }
-        self.sample([name, help, "histogram"], "_sum", "", latency.sum.as_secs_f64());
-        self.sample([name, help, "histogram"], "_count", "", latency.count);
+        self.sample([name, help, "histogram"], "_sum", labels, latency.sum.as_secs_f64());
+        self.sample([name, help, "histogram"], "_count", labels, latency.count);
     }
 
     pub(crate) fn gauges(&mut self, name: &str, help: &str, samples: impl IntoIterator<Item = (String, String)>) {
@@ -84,7 +89,13 @@ impl Metrics {
     }
 
     /// Adds a metric. Each sample consists of additional labels, which begin with a comma, and a value.
-    fn samples(&mut self, name: &str, help: &str, kind: &str, samples: impl IntoIterator<Item = (String, String)>) {
+    pub(crate) fn samples(
+        &mut self,
+        name: &str,
+        help: &str,
+        kind: &str,
+        samples: impl IntoIterator<Item = (String, String)>,
+    ) {
         samples.into_iter().for_each(|(more, value)| self.sample([name, help, kind], "", &more, value));
     }
 

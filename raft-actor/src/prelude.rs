@@ -9,11 +9,11 @@ pub use crate::web::{AdminAccess, admin_routes, host_routes};
 pub use crate::{
     ApplyContext, HostBuilder, LocalCluster, RaftAdmin, RaftClient, RaftHandle, RaftHost, ReadError, StateMachine,
     WriteError,
-    attributes::{handlers, replicated},
+    attributes::{handlers, indexes, replicated},
     client::{DeliveryOptions, FollowError},
     collections::{
-        AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, Retry, StateMap,
-        Timers,
+        AskOutbox, Compacted, Delivery, Feed, FeedEvent, FeedPage, Outbox, OutboxFull, OutboxStep, PushError, Retry,
+        StateMap, Table, TableError, Timers,
     },
     date_and_random::{DateAndRandom, DateTimers},
     group::{DesiredMembership, GroupId, LeaseReadSettings, LeaseReadsChange, LogIndex, NodeId},

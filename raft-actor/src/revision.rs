@@ -107,5 +107,8 @@ pub const TEXT_COLUMNS: u32 = 7;
 /// A shard also keeps each new entity that has a digest.
 pub const ONE_BUILD_BY_DEFAULT: u32 = 8;
 
+/// Since 0.2.0. The messages of an outbox can have [ordering keys](crate::collections::Outbox::push_keyed).
+pub const ORDERING_KEYS: u32 = 8;
+
 /// The newest revision that this version of the library understands. It rises with later versions.
 pub const NEWEST: u32 = 8;

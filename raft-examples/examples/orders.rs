@@ -76,17 +76,16 @@ async fn charge(url: String, job: Job<shop::Charge>) -> Result<bool, Retry> {
         .build();
     let outcome = web::block(move || request.send(body)).await;
 
-    let pause = match &outcome {
+    let (reason, pause) = match &outcome {
         Ok(Ok(response)) if response.status() == 200 => return Ok(true),
         Ok(Ok(response)) if response.status() == 402 => return Ok(false),
-        Ok(Ok(response)) => requested_pause(response.headers()),
-        Ok(Err(_)) | Err(_) => None,
+        Ok(Ok(response)) => (response.status().to_string(), requested_pause(response.headers())),
+        Ok(Err(error)) => (error.to_string(), None),
+        Err(error) => (error.to_string(), None),
     };
-    tracing::warn!(order = ?job.key, job.attempt, ?outcome, "a payment has failed, and will be tried again");
-    match pause {
-        Some(pause) => Err(job.retry.all_after(pause)),
-        None => Err(Retry),
-    }
+    tracing::warn!(order = ?job.key, job.attempt, reason, "a payment has failed, and will be tried again");
+    let failure = job.retry.because(reason);
+    Err(pause.map_or(failure, |pause| job.retry.all_after(pause)))
 }
 
 /// Returns how long the payment service wants no more requests, from one second up to one hour.

@@ -20,6 +20,10 @@ pub struct Readme;
 struct ExamplesReadmeDoctests;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/guide/ACTORS.md")]
+struct ActorsGuideDoctests;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/guide/CLIENTS.md")]
 struct ClientsGuideDoctests;
 

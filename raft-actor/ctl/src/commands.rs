@@ -9,7 +9,7 @@ use super::node_client::NodeClient;
 use super::options::{Command, RaftCtl};
 use super::printer::Printer;
 use super::{
-    backup, can_stop, cert, entities, export, groups, init, inspect, jobs, log_level, membership, messages, page,
+    ask, backup, can_stop, cert, entities, export, groups, init, inspect, jobs, log_level, membership, messages, page,
     record_events, recover, repair, restore, shards, token, watch_events,
 };
 
@@ -52,6 +52,7 @@ impl RaftCtl {
             Command::Groups => groups::groups(&node()?, out),
             Command::Check => groups::check(&node()?, out),
             Command::DropTimer => groups::drop_timer(&node()?, out),
+            Command::Ask(options) => ask::run(&node()?, options),
             Command::Export(options) => export::run(&node, self.group, out, options),
             Command::Messages(options) => messages::run(&node()?, out, options),
             Command::Jobs(options) => jobs::run(&node()?, out, options),

@@ -20,7 +20,7 @@ const ROUTE: &str = "/raft/jobs";
 /// Maximum number of failing jobs that people are shown.
 const ROWS_MAX: usize = 20;
 
-/// Shows how many jobs wait, and which of them fail
+/// Shows how many jobs wait, which of them fail, and why
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  raftctl jobs drop 3-1280")]
 pub(super) struct JobsOptions {
@@ -90,11 +90,17 @@ fn format_listing(shards: &Shards<Jobs>) -> String {
     let mut failing =
         Vec::from_iter(reports.iter().flat_map(|report| report.oldest_failing.iter().map(|job| (&report.job, job))));
     failing.sort_by_key(|(_, job)| Reverse(job.attempts));
-    let mut worst = new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS"]);
+    let has_reasons = failing.iter().take(ROWS_MAX).any(|(_, job)| job.reason.is_some());
+    let mut worst = if has_reasons {
+        new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS", "REASON"])
+    } else {
+        new_table(["ID", "JOB", "TYPE", "KEY", "ATTEMPTS"])
+    };
     for (name, job) in failing.iter().take(ROWS_MAX) {
         let entity_type = format_cell(job.r#type.as_ref());
         let key = format_cell(job.key.as_deref().map(format_key));
-        worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()]);
+        let reason = has_reasons.then(|| format_cell(job.reason.as_ref()));
+        worst.add_row([&job.id, *name, &entity_type, &key, &job.attempts.to_string()].into_iter().chain(&reason));
     }
     if failing.is_empty() { totals.trim_fmt() } else { format!("{}\n\n{}", totals.trim_fmt(), worst.trim_fmt()) }
 }

@@ -17,6 +17,7 @@
 
 use std::process::ExitCode;
 
+mod ask;
 mod backup;
 mod backup_file;
 mod backup_series;

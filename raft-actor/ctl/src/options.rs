@@ -189,6 +189,7 @@ pub(crate) enum Command {
     Check,
     /// Deletes the timer whose handler panics, for good. Give --node the leader, whose status shows that timer
     DropTimer,
+    Ask(super::ask::AskOptions),
     Export(export::ExportOptions),
     Messages(messages::MessagesOptions),
     Jobs(jobs::JobsOptions),

@@ -206,6 +206,7 @@ pub(super) struct FailingJob {
     pub(super) r#type: Option<String>,
     pub(super) key: Option<String>,
     pub(super) attempts: u32,
+    pub(super) reason: Option<String>,
 }
 
 /// A [`raft_actor_entities::MessageReport`].

@@ -77,6 +77,8 @@ pub use api::host::EntityHost;
 pub use api::jobs::{Done, Job, JobMessage};
 pub use api::local_cluster::LocalEntityCluster;
 pub use api::mirror::update::{MirrorPosition, MirrorUpdate};
+#[doc(hidden)]
+pub use api::named_queries::EntityQueries;
 pub use api::scan::{Scan, ScanCursor, ScanPage};
 #[cfg(feature = "actix-web")]
 pub use api::web::call_with_json;

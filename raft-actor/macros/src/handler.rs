@@ -38,6 +38,8 @@ pub(crate) struct Handler {
     pub(crate) docs: Vec<Attribute>,
     pub(crate) is_command: bool,
     pub(crate) frees_space: bool,
+    /// `None` if its block decides.
+    pub(crate) is_atomic: Option<bool>,
     pub(crate) since: Option<Expr>,
     pub(crate) shape: Shape,
     pub(crate) parameters: Vec<Parameter>,
@@ -72,10 +74,12 @@ pub(crate) fn expand(options: TokenStream, tokens: TokenStream) -> syn::Result<T
     }
     let state = head_of(&block.self_ty).ok_or_else(misplaced)?.0.clone();
     let mut mistakes = Mistakes::default();
-    if !options.is_empty() {
-        mistakes.add(options, "write the options of an actor in `#[replicated(..)]`");
+    let is_atomic = is_one_of(&options, "atomic");
+    if !options.is_empty() && !is_atomic {
+        mistakes.add(options, "write only `atomic` here, and the options of an actor in `#[replicated(..)]`");
     }
-    Methods::read(&mut block, &state, &mut mistakes);
+    let methods = Methods::read(&mut block, &state, &mut mistakes);
+    crate::atomic::rewrite(&mut block, &methods.handlers, is_atomic);
     let holder = macro_name(&state);
     let once = single_use_macro_name(&state);
     // The struct has reported its generic parameters.
@@ -136,6 +140,7 @@ impl Handler {
             docs: take_attributes(&mut method.attrs.clone(), "doc"),
             is_command: method.sig.receiver().is_some_and(|receiver| receiver.mutability.is_some()),
             frees_space: false,
+            is_atomic: None,
             since: None,
             shape: Shape::Default,
             parameters: Vec::new(),
@@ -198,13 +203,22 @@ impl Handler {
             "name" => self.stored_name = stored_name(option)?,
             "frees_space" if self.is_command => self.frees_space = true,
             "frees_space" => return Err(option.error("a query needs no space. Remove this, or write `&mut self`")),
+            "atomic" if !self.is_command => return Err(option.error("a query changes nothing. Remove this")),
+            "atomic" if option.input.peek(syn::Token![=]) => {
+                self.is_atomic = Some(option.value()?.parse::<syn::LitBool>()?.value);
+            }
+            "atomic" => self.is_atomic = Some(true),
             "fields" | "tuple" | "message" if self.shape != Shape::Default => {
                 return Err(option.error("write only one of `message`, `tuple` and `fields`"));
             }
             "fields" => self.shape = Shape::Fields,
             "tuple" => self.shape = Shape::Tuple,
             "message" => self.shape = Shape::Message,
-            _ => return Err(option.error("write `name = \"..\"`, `frees_space`, `message`, `tuple` or `fields`")),
+            _ => {
+                return Err(
+                    option.error("write `name = \"..\"`, `atomic`, `frees_space`, `message`, `tuple` or `fields`")
+                );
+            }
         }
         Ok(())
     }

@@ -11,8 +11,10 @@
 #![warn(missing_docs)]
 
 mod actor;
+mod atomic;
 mod checks;
 mod handler;
+mod indexes;
 mod message;
 mod nested;
 mod sharded;
@@ -31,6 +33,12 @@ pub fn replicated(options: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn handlers(options: TokenStream, item: TokenStream) -> TokenStream {
     expand_or_keep(options, item, handler::expand)
+}
+
+/// The guide *Tables* shows this attribute in use.
+#[proc_macro_attribute]
+pub fn indexes(options: TokenStream, item: TokenStream) -> TokenStream {
+    expand_or_keep(options, item, indexes::expand)
 }
 
 /// The guide *Entities* shows this attribute in use.

@@ -40,7 +40,7 @@ impl JobsRequest {
 pub(crate) async fn outboxes(admin: Result<RaftAdmin>, http: HttpRequest, body: Payload) -> Result<HttpResponse> {
     let admin = admin?.with_timeout(web::timeout(&http, TIMEOUT_MS_DEFAULT)?);
     if http.method() != Method::POST {
-        let mut outboxes = admin.outboxes().await.map_err(explained(&admin))?;
+        let mut outboxes = admin.outboxes_with_reasons().await.map_err(explained(&admin))?;
         outboxes.retain(|outbox| outbox.pending > 0 || outbox.is_paused);
         let jobs = Value::from_iter(outboxes.iter().map(describe));
         let row = ShardRow { shard: 0, report: Some(json!({ "jobs": jobs })), problem: None };
@@ -77,7 +77,16 @@ fn parse_id(id: &str) -> Option<(&str, u64, Option<u64>)> {
 
 fn describe(outbox: &OutboxReport) -> Value {
     let id = |id| format!("{}-{id}", outbox.name);
-    let failing = outbox.oldest_failing.map(|(number, attempts)| json!({ "id": id(number), "attempts": attempts }));
+    let failing = outbox.failing_messages.iter().map(|message| {
+        let mut described = json!({ "id": id(message.id), "attempts": message.attempts });
+        if let Some(key) = &message.ordering_key {
+            described["key"] = format!("{key:.200}").into();
+        }
+        if let Some(reason) = &message.reason {
+            described["reason"] = reason.as_str().into();
+        }
+        described
+    });
     json!({
         "job": outbox.name,
         "count": outbox.pending,

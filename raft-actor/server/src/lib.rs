@@ -31,6 +31,7 @@ mod https;
 mod job_orders;
 mod log;
 mod log_command;
+mod named_queries;
 mod node;
 mod node_context;
 mod node_options;

@@ -47,6 +47,8 @@ pub(crate) trait Service: Sync {
     fn own_routes(&self) -> Vec<OwnRoute>;
     /// Answers a route of the library. A kind may replace the library's answer with its own.
     fn answer(&self, route: AdminRoute, http: HttpRequest, body: Payload) -> Answer;
+    /// Answers `/raft/ask`.
+    fn ask(&self, http: HttpRequest, body: Payload) -> Answer;
     /// Answers `/raft/jobs`.
     fn jobs(&self, http: HttpRequest, body: Payload) -> Answer;
 }

@@ -92,7 +92,7 @@
 
 #[doc(hidden)]
 pub mod support;
-mod type_search;
+pub(crate) mod type_search;
 
 pub(crate) use type_search::hash_table_within;
 
@@ -137,6 +137,7 @@ pub use raft_actor_macros::replicated;
 /// | on a method | meaning |
 /// |---|---|
 /// | `#[handler(name = "add")]` | the stored name, in place of the method's |
+/// | `#[handler(atomic)]`, `#[handler(atomic = false)]` | whether this command is [atomic](#atomic-handlers), whatever its block says |
 /// | `#[handler(message)]` | the only parameter is a message of your own. A job's `Done<..>` needs no attribute |
 /// | `#[handler(tuple)]` | the message is `Add(product)`, which stores its values by position |
 /// | `#[handler(fields)]` | the message has named fields, even if there are none, or the only one is a message |
@@ -147,7 +148,37 @@ pub use raft_actor_macros::replicated;
 /// A parameter is stored under its name, without a leading underscore. It takes the attributes of a field, so `#[serde(rename = "product")]`
 /// pins that name. A stored command that lacks a parameter is an error, even for an `Option`, unless that has both `default` and `rename`.
 ///
+/// # Atomic handlers
+/// A command that returns `Err` keeps its changes, as any method does. Under `#[handlers(atomic)]`, each command whose type is a `Result`,
+/// also through an alias, **changes nothing if it returns `Err`**: no field, timer, job, event or message. That also holds in a nested actor, in
+/// an entity, and when a unit test or another handler calls the method.
+///
+/// - The timer, the message or the result of a job that has called the handler stays consumed, and so does an idempotency key.
+/// - A handler that it [tells](crate::nested::Tell) runs afterwards, so the `Err` of that one undoes only itself.
+/// - Random numbers are not drawn again, because the error may have revealed them.
+/// - Each call clones the actor or the entity. So keep large data in a [`StateMap`](crate::collections::StateMap) or a
+///   [`Table`](crate::collections::Table). The node warns of a slow clone.
+/// - If it takes a context, that is `&mut ApplyContext<'_>`.
+/// - With [mixed builds](crate::manual::guide::mixed_builds), making a handler atomic changes a rule.
+///
 pub use raft_actor_macros::handlers;
+
+/// Makes an index of each method in this `impl`, for the rows of a [`Table`](crate::collections::Table). Write `#[indexes(key = KEY)]`,
+/// where KEY is the type of the table's key. A row has one such block for each type of key.
+///
+/// A method takes `&self`, may take `key: &KEY`, and returns the row's key in the index. A tuple makes a compound index. For a method `by_mail`,
+/// the constant `BY_MAIL` appears beside it, with its visibility.
+///
+/// | on a method | meaning |
+/// |---|---|
+/// | `#[index(unique)]` | no two rows have the same key |
+/// | `#[index(each)]` | it returns a `Vec`, an `Option` or another collection, and the row has an entry for each item |
+/// | `#[index(unique, each)]` | both. With an `Option`, any number of rows may have `None` |
+///
+/// **The result may depend only on the stored fields of the row, and on its key.** Each start builds the indexes again, and no state check sees
+/// them. So a method that reads a clock, a setting or a skipped field gives members different answers.
+///
+pub use raft_actor_macros::indexes;
 
 /// What the method of a client returns; see [`RaftClient::call`](crate::RaftClient::call) and [`ask`](crate::RaftClient::ask).
 pub type Reply<T, E> = futures_core::future::BoxFuture<'static, Result<T, E>>;

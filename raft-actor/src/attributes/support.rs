@@ -14,6 +14,7 @@ use super::type_search::{Search, find_fields, find_type};
 use crate::collections::date_timers::{DateTimers, Firing};
 use crate::collections::{Feed, Outbox, Timers};
 use crate::messages::support::identify_timer;
+pub use crate::state_machine::handler_times::clone_for_undo;
 use crate::state_machine::query_context::date_of;
 use crate::state_machine::{ApplyContext, Declaration, QueryContext};
 
@@ -31,7 +32,8 @@ impl<Owner: ?Sized, T, const OK: usize> Passes<T, OK> for Owner {
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be stored, because it lacks `Serialize` or `Deserialize`",
     label = "this value travels between nodes",
-    note = "write `#[derive(Serialize, Deserialize)]` on your type. Keep connections and addresses in an ordinary actor"
+    note = "write `#[derive(Serialize, Deserialize)]` on your type. Keep connections and addresses in an ordinary actor",
+    note = "the row of a `Table` also needs `#[indexes(key = ..)]`, with the table's key"
 )]
 pub trait Stored {
     const OK: usize = 0;
@@ -93,6 +95,7 @@ pub struct Probe<T>(PhantomData<T>);
 pub trait Otherwise {
     const IS_COLLECTION: bool = false;
     const IS_MESSAGE: bool = false;
+    const IS_RESULT: bool = false;
     const IS_DATE_TIMERS: bool = false;
     const TIMER_FIELDS: FindFields = Vec::new;
 }
@@ -101,6 +104,10 @@ impl<T> Otherwise for Probe<T> {}
 
 impl<M: Message> Probe<M> {
     pub const IS_MESSAGE: bool = true;
+}
+
+impl<T, E> Probe<Result<T, E>> {
+    pub const IS_RESULT: bool = true;
 }
 
 impl<C: Collection> Probe<C> {

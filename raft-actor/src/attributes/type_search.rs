@@ -39,6 +39,20 @@ pub(super) fn find_fields(
     fields.into_values().collect()
 }
 
+/// The names of the parts of one type.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum NamedParts {
+    #[default]
+    None,
+    Fields(&'static [&'static str]),
+    Variants(&'static [&'static str]),
+}
+
+/// Returns the parts of the type to which the parts with these numbers lead.
+pub(crate) fn named_parts(path: &[usize], run: fn(&mut Search)) -> NamedParts {
+    follow(path.to_vec(), run).named_parts
+}
+
 fn follow(path: Vec<usize>, run: fn(&mut Search)) -> Search {
     let mut search = Search { path, ..Search::default() };
     // The user's code may panic at the error.
@@ -74,8 +88,8 @@ pub(crate) fn hash_table_within<T: de::DeserializeOwned>() -> Option<&'static st
 }
 
 /// One run.
-#[derive(Default)]
-pub(super) struct Search {
+#[derive(Debug, Default)]
+pub(crate) struct Search {
     /// The number of the field, element or variant to enter at each level.
     path: Vec<usize>,
     depth: usize,
@@ -89,6 +103,8 @@ pub(super) struct Search {
     outer_field: Option<(&'static str, u64)>,
     /// The visitor at the end of the path, its variant, and the number of its parts.
     end: Option<(&'static str, &'static str, usize)>,
+    /// The names of those parts.
+    named_parts: NamedParts,
 }
 
 fn stop() -> Error {
@@ -96,10 +112,16 @@ fn stop() -> Error {
 }
 
 impl Search {
-    pub(super) fn enter<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+    pub(crate) fn enter<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         self.variant = "";
         self.met.push(type_name::<S::Value>());
         seed.deserialize(self)
+    }
+
+    fn note_names(&mut self, parts: NamedParts) {
+        if !self.makes_blank && self.depth == self.path.len() && self.end.is_none() {
+            self.named_parts = parts;
+        }
     }
 
     /// Chooses one of the parts that this visitor takes. A blank has all of them.
@@ -200,6 +222,7 @@ impl<'de> de::Deserializer<'de> for &mut Search {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.met.push(type_name::<V::Value>());
+        self.note_names(NamedParts::Fields(fields));
         let parts = self.choose(type_name::<V>(), fields.len(), fields)?;
         if parts.search.makes_blank { visitor.visit_seq(parts) } else { visitor.visit_map(parts) }
     }
@@ -210,6 +233,7 @@ impl<'de> de::Deserializer<'de> for &mut Search {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.note_names(NamedParts::Variants(variants));
         let count = if self.makes_blank { 0 } else { variants.len() };
         visitor.visit_enum(self.choose(type_name::<V>(), count, variants)?)
     }

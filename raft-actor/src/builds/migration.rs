@@ -79,6 +79,7 @@ impl MigrationCheck {
             LoadOutcome::Loaded { .. }
             | LoadOutcome::Failed(_)
             | LoadOutcome::ChangesKeys(_)
+            | LoadOutcome::HasDuplicates(_)
             | LoadOutcome::Diverged => return,
         }
         if let Some(refusal) = &self.refusal {

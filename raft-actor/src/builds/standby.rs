@@ -30,6 +30,8 @@ pub(crate) enum LoadOutcome {
         dropped: BTreeSet<String>,
     },
     Failed(String),
+    /// It cannot load the state, because rows of a table break one of its unique indexes. The text names two of them.
+    HasDuplicates(String),
     /// It has migrated the state of the snapshot that ends at this entry. Such a state is never used for a replay.
     Migrated {
         snapshot: LogIndex,
@@ -78,6 +80,11 @@ impl StandbyProgress {
             unverified: None,
             database: None,
         }
+    }
+
+    /// Returns whether its trial has failed for a reason that later commands can remove.
+    pub(crate) fn may_pass_later(&self) -> bool {
+        matches!(self.load, LoadOutcome::ChangesKeys(_) | LoadOutcome::HasDuplicates(_))
     }
 
     /// Returns why its database has failed to load a snapshot. The member does not use that database again in this run.
@@ -135,6 +142,7 @@ impl TrialRules {
             LoadOutcome::Failed(_)
             | LoadOutcome::NotMigrated(_)
             | LoadOutcome::ChangesKeys(_)
+            | LoadOutcome::HasDuplicates(_)
             | LoadOutcome::Diverged => false,
         };
         if is_refused { self.name_to_accept_loss.as_deref() } else { None }
@@ -147,6 +155,7 @@ impl TrialRules {
             LoadOutcome::Migrated { .. } => &BTreeSet::new(),
             LoadOutcome::NotMigrated(failure) => return Trial::Failed(failure.why.clone()),
             LoadOutcome::ChangesKeys(outboxes) => return Trial::Failed(advise_on_changed_keys(outboxes)),
+            LoadOutcome::HasDuplicates(rows) => return Trial::Failed(advise_on_duplicates(rows)),
             LoadOutcome::Diverged => return Trial::NotBegun,
             LoadOutcome::Failed(error) if progress.database.is_some() => {
                 return Trial::Failed(format!(
@@ -201,6 +210,13 @@ fn list_names(names: &BTreeSet<String>) -> String {
     Vec::from_iter(names.iter().take(NAMED_MAX).map(|name| format!("`{name}`"))).join(", ")
 }
 
+fn advise_on_duplicates(rows: &str) -> String {
+    format!(
+        "it cannot load the state ({rows}). Change or remove one of these rows through the build in charge, and the trial is repeated. \
+         If no node runs that build any more, start it again first. Or deploy a build in which that index is not unique. See docs/guide/TABLES.md#adding-an-index"
+    )
+}
+
 fn advise_on_changed_keys(outboxes: &BTreeSet<String>) -> String {
     format!(
         "it gives an outbox the new name {}, which is a part of the keys of its jobs. A provider may have seen a waiting job, and would take \
@@ -230,7 +246,7 @@ pub(crate) fn needed_snapshot(
     }
     match (&progress.load, leader.paused_at()) {
         // Another snapshot would fail too, and the leader would write one after the other.
-        (LoadOutcome::Failed(_) | LoadOutcome::NotMigrated(_), _) => LogIndex::ZERO,
+        (LoadOutcome::Failed(_) | LoadOutcome::HasDuplicates(_) | LoadOutcome::NotMigrated(_), _) => LogIndex::ZERO,
         (_, Some(last)) => next.max(last),
         (_, None) if leader.serves(group.charge) => LogIndex::ZERO,
         (_, None) => next,

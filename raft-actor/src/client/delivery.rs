@@ -7,6 +7,9 @@
 //! failed, and its loop claims the next message. The attempt goes on beside the loops, and its answer is still reported.
 //! Otherwise a message whose work always takes longer than a claim would never be finished.
 //!
+//! **A message with an ordering key holds up no loop.** Its loop lets it run beside the loops, and claims the next one as soon as the
+//! delivery has a place for that. A loop takes its place before a claim, so it never waits for one particular attempt.
+//!
 //! **A success ends all attempts of its message.** This delivery cancels its own at once. An attempt that may have a twin at another
 //! worker watches the outbox for that.
 
@@ -19,7 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_core::future::BoxFuture;
-use futures_util::future::{AbortHandle, Abortable, Either, abortable, select, try_join_all};
+use futures_util::future::{AbortHandle, Abortable, Either, abortable, join, select, try_join_all};
 use futures_util::stream::poll_fn;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
@@ -32,12 +35,15 @@ use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::panic_message;
 
 mod any_outbox;
+mod failures;
 mod host;
 mod options;
 mod pause;
 mod worker;
 
 use any_outbox::{AnyOutbox, Claimed, Failed, TypedOutbox, stored_name};
+pub(crate) use failures::REASON_CHARS_MAX;
+use host::Busy;
 pub(crate) use host::FinishCalls;
 pub use host::{DeliveryHost, HostedJob, Workers};
 pub use options::DeliveryOptions;
@@ -70,6 +76,25 @@ struct Running {
     name: String,
     job: Option<Arc<dyn HostedJob>>,
     answer: Abortable<Attempt>,
+}
+
+/// A message with an ordering key that runs beside the loops.
+struct SideAttempt<'a> {
+    claimed: Claimed,
+    overdue: mpsc::Sender<Running>,
+    /// Its places in the delivery, and in the limit of the host.
+    permits: [Option<SemaphorePermit<'a>>; 2],
+    _busy: Busy<'a>,
+}
+
+/// Where the loops of a delivery leave the attempts for which they do not wait.
+#[derive(Clone)]
+struct Aside<'a> {
+    overdue: mpsc::Sender<Running>,
+    /// Each has one of the `places`.
+    keyed: mpsc::UnboundedSender<SideAttempt<'a>>,
+    /// One for each attempt that may run at a time, with a key or without.
+    places: &'a Semaphore,
 }
 
 #[derive(Default)]
@@ -138,13 +163,19 @@ impl Deliverer {
     async fn run(&self) -> Result<(), Failed> {
         let (sender, mut overdue) = mpsc::channel(self.options.concurrency);
         let own_limit = Semaphore::new(self.options.concurrency);
+        let places = Semaphore::new(self.options.concurrency + self.options.keyed_concurrency);
+        let (keyed, mut side_attempts) = mpsc::unbounded_channel();
+        let aside = Aside { overdue: sender, keyed, places: &places };
         let mut loops = Vec::new();
         for _ in 0..self.options.concurrency {
-            loops.push(self.run_loop(self.options.total.as_ref().map_or(&own_limit, |total| total), sender.clone()));
+            loops.push(self.run_loop(self.options.total.as_ref().map_or(&own_limit, |total| total), aside.clone()));
         }
-        drop(sender);
+        drop(aside);
+        let side_attempts = poll_fn(move |cx| side_attempts.poll_recv(cx));
+        let side_attempts = side_attempts.for_each_concurrent(None, |attempt| self.run_beside_loops(attempt)).boxed();
         let late_answers = poll_fn(move |cx| overdue.poll_recv(cx));
-        let late_answers = pin!(late_answers.for_each_concurrent(None, |attempt| self.report_late_answer(attempt)));
+        let late_answers = late_answers.for_each_concurrent(None, |attempt| self.report_late_answer(attempt)).boxed();
+        let late_answers = pin!(join(late_answers, side_attempts).map(drop));
         match select(try_join_all(loops), late_answers).await {
             Either::Left((ended, late_answers)) => {
                 ended?;
@@ -188,13 +219,14 @@ impl Deliverer {
     }
 
     /// Claims and delivers one message at a time, until the worker stops.
-    async fn run_loop(&self, limit: &Semaphore, overdue: mpsc::Sender<Running>) -> Result<(), Failed> {
+    async fn run_loop<'a>(&'a self, limit: &'a Semaphore, aside: Aside<'a>) -> Result<(), Failed> {
         loop {
             let mut turn = Some(self.idle_turn.lock().await);
             match select(pin!(self.worker_stops()), pin!(self.message_is_ready())).await {
                 Either::Left(_) => return Ok(()),
                 Either::Right((ready, _)) => ready?,
             }
+            let mut place = aside.places.acquire().await.ok();
             let mut permit = limit.acquire().await.ok();
             let mut finished = None;
             let Some(_busy) = self.host.workers().begin() else { continue };
@@ -206,14 +238,58 @@ impl Deliverer {
                 let claimed = self.try_step(&mut finished, permit.is_some()).await;
                 drop(turn.take());
                 let has_claimed = claimed.is_some();
-                if let Some(claimed) = claimed {
+                if let Some(claimed) =
+                    claimed.and_then(|claimed| self.put_aside(claimed, [&mut place, &mut permit], &aside))
+                {
                     let release = pin!(release_at_result(claimed.job.clone(), &mut permit));
-                    finished = select(pin!(self.deliver(claimed, &overdue)), release).await.factor_first().0;
+                    finished = select(pin!(self.deliver(claimed, &aside.overdue)), release).await.factor_first().0;
                 }
                 // A delivery that waits for the limit gets this place first.
                 drop(permit);
-                permit = if has_claimed { limit.try_acquire().ok() } else { None };
+                place = place.or_else(|| aside.places.try_acquire().ok());
+                permit = if has_claimed && place.is_some() { limit.try_acquire().ok() } else { None };
             }
+        }
+    }
+
+    /// Lets a message with an ordering key run beside the loops. Returns the message if its loop has to wait for it.
+    fn put_aside<'a>(
+        &'a self,
+        claimed: Claimed,
+        [place, permit]: [&mut Option<SemaphorePermit<'a>>; 2],
+        aside: &Aside<'a>,
+    ) -> Option<Claimed> {
+        if claimed.delivery.ordering_key.is_some()
+            && let Some(busy) = self.host.workers().begin()
+        {
+            let of_host = if self.options.total.is_some() { permit.take() } else { None };
+            let attempt =
+                SideAttempt { claimed, overdue: aside.overdue.clone(), permits: [place.take(), of_host], _busy: busy };
+            // The receiver lives as long as the loops.
+            let _ = aside.keyed.send(attempt);
+            return None;
+        }
+        Some(claimed)
+    }
+
+    async fn run_beside_loops(&self, SideAttempt { claimed, overdue, permits, _busy }: SideAttempt<'_>) {
+        let mut finished = self.deliver(claimed, &overdue).await;
+        drop(permits);
+        while finished.is_some() {
+            self.try_step(&mut finished, false).await;
+        }
+    }
+
+    /// Keeps the reason of an attempt for `raftctl jobs`, or forgets an earlier one.
+    fn record_outcome(&self, running: &Running, reason: Option<&str>) {
+        let attempt = running.delivery.attempt;
+        if let Some(reason) = reason {
+            crate::log::debug!(id = %running.name, attempt, reason, "an attempt has failed");
+        }
+        // The message of an entity's own outbox has no id that an operator could name.
+        if self.host.owner().is_none() && (reason.is_some() || attempt > 1) {
+            let id = running.name.split(' ').next().unwrap_or_default();
+            self.host.workers().failures.record(id, attempt, reason);
         }
     }
 
@@ -349,6 +425,7 @@ impl Deliverer {
         crate::log::warn!(id = %running.name, attempt, limit = ?self.options.renews_up_to.max(claim),
             "the worker has not answered within its time limit, so this attempt counts as failed. If the work needs more time, \
              raise DeliveryOptions::renew_up_to. If it waits for a limit of its own, use host_concurrency instead");
+        self.record_outcome(&running, Some("the worker has not answered within its time limit"));
         self.mark_overdue((id, attempt));
         let report = running.delivery.report(Err(Retry), self.options.retry_delays);
         // The receiver lives as long as the loops.
@@ -386,7 +463,7 @@ impl Deliverer {
                         attempt,
                         "the worker has panicked or stopped; this attempt has failed"
                     );
-                    Err(Retry)
+                    Err(running.delivery.retry.because("the worker has panicked or stopped"))
                 })),
                 Err(panic) => {
                     let panic = panic_message(&*panic);
@@ -396,7 +473,7 @@ impl Deliverer {
                         panic,
                         "the worker has panicked; this attempt has failed"
                     );
-                    Some(Err(Retry))
+                    Some(Err(running.delivery.retry.because(format_args!("the worker has panicked: {panic}"))))
                 }
             },
             () = self.message_ends(id, watch_after) => {
@@ -407,6 +484,10 @@ impl Deliverer {
             }
         };
         self.begin_pause(running);
+        if let Some(answer) = answer {
+            let reason = if answer.is_err() { running.delivery.retry.take_reason() } else { None };
+            self.record_outcome(running, reason.as_deref());
+        }
         let Attempts { claimed, overdue, successes, .. } = &mut *self.lock_attempts();
         let has_succeeded = answer == Some(Ok(()));
         for list in [claimed, overdue] {

@@ -18,11 +18,14 @@ use crate::collections::{AskOutbox, Delivery, FeedEvent, FeedPage, HistoryId, Ou
 use crate::messages::{HandlesCommand, HandlesQuery};
 use crate::state_machine::{Stamped, StateMachine};
 
+mod call_log;
 pub(crate) mod delivery;
 pub(crate) mod engine;
 mod follow;
 mod waiting_read;
 
+pub(crate) use call_log::result_of_command;
+use call_log::{LoggedCall, result_of_query};
 pub use delivery::DeliveryOptions;
 use delivery::Worker;
 pub(crate) use delivery::{DeliveryHost, FinishCalls, Workers};
@@ -109,8 +112,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesCommand<M>,
     {
-        let response = self.apply_once(S::wrap_command(message));
-        Box::pin(async { S::unwrap_response(response.await?).ok_or_else(|| RequestError::malformed(true)) })
+        result_of_command::<S, M, _>(|| self.apply_once(S::wrap_command(message)))
     }
 
     /// Like [`call`](Self::call), and also returns the index and the log time of the command. A state machine that is
@@ -123,9 +125,10 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
         S: HandlesCommand<M, Response = Stamped<R>>,
         R: 'static,
     {
+        let call = LoggedCall::begin();
         let response = self.apply_once(S::wrap_command(message));
         Box::pin(async {
-            let response = response.await?;
+            let response = call.end_command::<S, M, _>(response.await)?;
             let index = response.index;
             let time = response.time;
             let value = S::unwrap_response(response).ok_or_else(|| Self::WriteError::malformed(true))?;
@@ -138,8 +141,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesQuery<Q>,
     {
-        let answer = self.read(S::wrap_query(query));
-        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+        result_of_query::<S, Q, _>(|| self.read(S::wrap_query(query)))
     }
 
     /// Like [`read_lease`](Self::read_lease), for a typed query.
@@ -147,8 +149,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesQuery<Q>,
     {
-        let answer = self.read_lease(S::wrap_query(query));
-        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+        result_of_query::<S, Q, _>(|| self.read_lease(S::wrap_query(query)))
     }
 
     /// Like [`read_local`](Self::read_local), for a typed query.
@@ -156,8 +157,7 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesQuery<Q>,
     {
-        let answer = self.read_local(S::wrap_query(query));
-        Box::pin(async { S::unwrap_answer(answer.await?).ok_or_else(|| RequestError::malformed(false)) })
+        result_of_query::<S, Q, _>(|| self.read_local(S::wrap_query(query)))
     }
 
     /// Like [`read`](Self::read), and also returns the index and the log time of the state. A consumer that
@@ -171,7 +171,9 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesQuery<Q>,
     {
-        Box::pin(waiting_read::read_stamped(self.clone(), S::wrap_query(query), S::unwrap_answer))
+        let call = LoggedCall::begin();
+        let answer = waiting_read::read_stamped(self.clone(), S::wrap_query(query), S::unwrap_answer);
+        Box::pin(async { call.end_query::<S, Q, _, _>(answer.await) })
     }
 
     /// Waits until the answer to a query satisfies `is_done`, and returns that answer.
@@ -258,7 +260,9 @@ pub trait RaftClient<S: StateMachine>: Clone + Send + Sync + 'static {
     where
         S: HandlesQuery<Q>,
     {
-        Box::pin(waiting_read::wait_for(self.clone(), S::wrap_query(query), S::unwrap_answer, is_done))
+        let call = LoggedCall::begin();
+        let answer = waiting_read::wait_for(self.clone(), S::wrap_query(query), S::unwrap_answer, is_done);
+        Box::pin(async { call.end_query::<S, Q, _, _>(answer.await) })
     }
 
     /// Returns the events of a [`Feed`](crate::collections::Feed) after the command at index `after`, each once and in

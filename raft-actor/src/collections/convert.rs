@@ -6,7 +6,7 @@
 /// | collection | keeps |
 /// |---|---|
 /// | `Timers`, `DateTimers` | the deadlines, and the order among equal ones |
-/// | `Outbox` | the ids and idempotency keys, the attempts and delays, the capacity, and a pause |
+/// | `Outbox` | the ids, the idempotency and ordering keys, the attempts and delays, the capacity, and a pause |
 /// | `Feed` | the indexes, the limits, and the sizes by which the events count towards these |
 ///
 /// ```

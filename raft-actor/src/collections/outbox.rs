@@ -1,7 +1,7 @@
 //! Messages that wait in the state until a worker has handled them.
 //!
-//! A message is always in one of two places: it is *ready*, or it has a timer. A claim moves it from the first to the
-//! second, and only a worker's success removes it. So whatever fails, it becomes ready again.
+//! Unless it waits behind another one with its [key](OrderingKeys), a message is always in one of two places: it is *ready*, or it has a
+//! timer. A claim moves it from the first to the second, and only a worker's success removes it. So whatever fails, it becomes ready again.
 //! [`Retries`] gives each failed attempt its delay, and shares the workers between first attempts and repetitions.
 
 use std::sync::Arc;
@@ -13,14 +13,17 @@ use super::Timers;
 use super::small::{SmallMap, SmallSet};
 use crate::clock::millis;
 use crate::history::{INDEXES_PER_TERM, TERMS_APART};
-use crate::state_machine::{ApplyContext, Backlog, OutboxReport, QueryContext, old_rules};
+use crate::state_machine::{ApplyContext, Backlog, FailingMessage, OutboxReport, QueryContext, old_rules};
 
 mod convert;
+mod keys;
 mod messages;
 mod retries;
 #[cfg(test)]
 mod tests;
 
+use keys::OrderingKeys;
+pub use keys::PushError;
 pub use messages::{AskOutbox, Delivery, OutboxStatus, OutboxStep, Retry, RetryTime};
 pub(crate) use messages::{FinishedAttempt, OutboxName};
 pub(crate) use retries::RetryDelays;
@@ -28,6 +31,8 @@ use retries::{Retries, jitter};
 
 /// Maximum number of messages in an outbox, unless it is created with another one.
 const DEFAULT_CAPACITY: u64 = 65_536;
+/// Maximum number of failing messages in a report.
+const REPORTED_MAX: usize = 10;
 /// A success with this number, which no attempt has, drops the message. So builds that know no dropping remove it too.
 const NO_ATTEMPT: u32 = 0;
 
@@ -48,6 +53,8 @@ const NO_ATTEMPT: u32 = 0;
 ///
 /// Retries and new messages take turns, so that neither kind starves the other. A slow retry is an exception: after it, new
 /// messages have priority for as long as the retry took, up to 10 s.
+///
+/// A message from [`push_keyed`](Self::push_keyed) begins only when the earlier ones with its key have ended.
 ///
 /// # Messages that keep failing
 /// The query [`AskOutbox`] counts the failing messages, [`failing`](Self::failing) lists them, and the command
@@ -95,6 +102,8 @@ pub struct Outbox<M: Clone> {
     retries: Retries,
     #[serde(default, skip_serializing_if = "is_default")]
     is_paused: bool,
+    #[serde(default, skip_serializing_if = "OrderingKeys::is_unused")]
+    keys: OrderingKeys,
 }
 
 /// A message, and the number of its claims.
@@ -106,10 +115,18 @@ pub(super) struct PendingMessage<M>(Arc<M>, u32, #[serde(default, skip_serializi
 struct Stamp(u64, u64);
 
 impl<M> PendingMessage<M> {
-    fn delivery<'a, N>(&'a self, id: u64, convert: fn(&'a M) -> N) -> Delivery<N> {
+    fn delivery<'a, N>(&'a self, id: u64, ordering_key: Option<Arc<str>>, convert: fn(&'a M) -> N) -> Delivery<N> {
         let Self(message, attempt, Stamp(origin, _)) = self;
         let retry = RetryTime::default();
-        Delivery { id, attempt: *attempt, message: convert(message), origin: *origin, retry, outbox: None }
+        Delivery {
+            id,
+            attempt: *attempt,
+            message: convert(message),
+            origin: *origin,
+            ordering_key,
+            retry,
+            outbox: None,
+        }
     }
 }
 
@@ -154,6 +171,7 @@ impl<M: Clone> Outbox<M> {
             delayed: Timers::default(),
             retries: Retries::default(),
             is_paused: false,
+            keys: OrderingKeys::default(),
         }
     }
 
@@ -173,6 +191,43 @@ impl<M: Clone> Outbox<M> {
     /// # Errors
     /// If the outbox is full. Return the error to the caller, and leave the rest of the state as it is.
     pub fn push(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
+        let id = self.store(message, ctx)?;
+        self.ready.insert(id);
+        Ok(id)
+    }
+
+    /// Adds a message with an *ordering key*, such as the id of a tenant, and returns its [id](Delivery::id).
+    ///
+    /// The messages of one key run one at a time, in the order of their pushes: the next one begins when this one has succeeded or was
+    /// dropped. So a message that hangs or keeps failing delays only its own key. Different keys run side by side, up to
+    /// [`keyed_concurrency`](crate::client::DeliveryOptions::keyed_concurrency) at each worker.
+    ///
+    /// # Errors
+    /// If the outbox is full, or [too many](Self::set_capacity_per_key) messages with this key are pending.
+    pub fn push_keyed(&mut self, key: impl ToString, message: M, ctx: &ApplyContext<'_>) -> Result<u64, PushError> {
+        if !old_rules::has_ordering_keys(ctx) {
+            return Err(PushError::NeedsUpgrade);
+        }
+        let key = key.to_string();
+        let capacity = self.keys.capacity();
+        if self.keys.pending_with(&key) >= capacity {
+            return Err(PushError::KeyFull { capacity });
+        }
+        let id = self.store(message, ctx)?;
+        if self.keys.add(&key, id) {
+            self.ready.insert(id);
+        }
+        Ok(id)
+    }
+
+    /// Changes the maximum number of pending messages with one key, which is 1 024 by default. They count towards the
+    /// [capacity](Self::set_capacity) too, and the same rules hold for a change.
+    pub fn set_capacity_per_key(&mut self, capacity: u64) {
+        self.keys.capacity = Some(capacity);
+    }
+
+    /// Adds a message that is not ready yet.
+    fn store(&mut self, message: M, ctx: &ApplyContext<'_>) -> Result<u64, OutboxFull> {
         let (lowest_id, stamp) = begin_message(ctx);
         if self.messages.len() as u64 >= self.capacity {
             return Err(OutboxFull { capacity: self.capacity });
@@ -181,7 +236,6 @@ impl<M: Clone> Outbox<M> {
         self.last_id = ctx.nesting.next_outbox_id(self.last_id.saturating_add(1).max(lowest_id));
         self.pushed += 1;
         self.messages.insert(self.last_id, PendingMessage(Arc::new(message), 0, stamp));
-        self.ready.insert(self.last_id);
         Ok(self.last_id)
     }
 
@@ -223,6 +277,11 @@ impl<M: Clone> Outbox<M> {
         let OutboxStatus { pending, ready, failing, oldest_failing, dropped, is_paused, .. } = self.status();
         let oldest = self.messages.iter().next().map(|(id, _)| *id);
         let oldest_failing = oldest_failing.and_then(|id| Some((id, self.messages.get(&id)?.1)));
+        let describe = |id| {
+            let attempts = self.messages.get(&id)?.1;
+            Some(FailingMessage { id, attempts, ordering_key: self.keys.key_of(id), reason: None })
+        };
+        let failing_messages = self.retries.failing().take(REPORTED_MAX).filter_map(describe).collect();
         backlog.outboxes.push(OutboxReport {
             name,
             pending,
@@ -230,6 +289,7 @@ impl<M: Clone> Outbox<M> {
             failing,
             oldest,
             oldest_failing,
+            failing_messages,
             dropped,
             is_paused,
             last_id_if_attempted: (failing > 0 || !self.delayed.is_empty()).then_some(self.last_id),
@@ -244,7 +304,9 @@ impl<M: Clone> Outbox<M> {
     /// Returns the [failing](OutboxStatus::failing) messages by ascending id, each with the number of its latest attempt.
     /// A query of the application can list them with it.
     pub fn failing(&self) -> impl Iterator<Item = Delivery<&M>> {
-        self.retries.failing().filter_map(|id| Some(self.messages.get(&id)?.delivery(id, |message| message)))
+        self.retries
+            .failing()
+            .filter_map(|id| Some(self.messages.get(&id)?.delivery(id, self.keys.key_of(id), |message| message)))
     }
 
     /// Applies the command of a worker. Returns the message that it has claimed or dropped.
@@ -273,9 +335,10 @@ impl<M: Clone> Outbox<M> {
                 if step.origin.is_some_and(|named| named != *origin) && old_rules::has_job_control(ctx) {
                     return None;
                 }
+                let key = self.keys.key_of(id);
                 let dropped = self.remove(id, ctx)?;
                 self.retries.dropped += 1;
-                return Some(dropped.delivery(id, M::clone));
+                return Some(dropped.delivery(id, key, M::clone));
             }
             Some(finished) => self.finish_attempt(finished, has_retries, ctx),
             None => {}
@@ -295,7 +358,7 @@ impl<M: Clone> Outbox<M> {
             let jitter_ms = if *origin == 0 { 0 } else { jitter(id ^ *origin, *attempts, delay_ms / 2) };
             self.retries.begin_attempt(id, delay_ms.saturating_add(jitter_ms), now_ms);
         }
-        Some(claimed.delivery(id, M::clone))
+        Some(claimed.delivery(id, self.keys.key_of(id), M::clone))
     }
 
     fn finish_attempt(&mut self, finished: FinishedAttempt, has_retries: bool, ctx: &ApplyContext<'_>) {
@@ -321,6 +384,9 @@ impl<M: Clone> Outbox<M> {
     fn remove(&mut self, id: u64, ctx: &ApplyContext<'_>) -> Option<PendingMessage<M>> {
         self.ready.remove(&id);
         self.delayed.cancel(&id);
+        if let Some(next) = self.keys.remove(id) {
+            self.ready.insert(next);
+        }
         self.retries.forget(id, millis(ctx.time()));
         self.messages.remove(&id).map(|(_, message)| message)
     }

@@ -1,19 +1,24 @@
 //! [`StateMap`], with its entries and iterators.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::ops::{Bound, RangeBounds};
 
 use imbl::OrdMap;
 
+use super::prefix::{HasPrefix, place_in_range};
+
 mod entry;
 mod iterators;
+mod range;
 mod traits;
 
 #[cfg(test)]
 mod tests;
 
 pub use entry::{Entry, OccupiedEntry, VacantEntry};
-pub use iterators::{IntoIter, Iter, Keys, Range, Values};
+pub use iterators::{IntoIter, Iter, Keys, Values};
+pub use range::Range;
 
 /// A sorted map whose clone costs nothing, for a state that grows.
 ///
@@ -137,7 +142,20 @@ impl<K: Ord, V> StateMap<K, V> {
             (Bound::Unbounded, _) | (_, Bound::Unbounded) => true,
         };
         assert!(is_valid || self.is_empty(), "the range of a StateMap starts after its end");
-        Range(self.0.range(range))
+        Range::new(&self.0, self.0.range(range))
+    }
+
+    /// Returns the entries whose keys [begin with](HasPrefix) `prefix`, in their order. With keys such as `(tenant, ticket)`,
+    /// `prefix(&tenant)` has the tickets of one tenant.
+    pub fn prefix<P: ?Sized>(&self, prefix: &P) -> Range<'_, K, V>
+    where
+        K: HasPrefix<P>,
+    {
+        self.select(&|key| key.compare_prefix(prefix))
+    }
+
+    pub(super) fn select(&self, place: &dyn Fn(&K) -> Ordering) -> Range<'_, K, V> {
+        Range::select(&self.0, place)
     }
 }
 
@@ -172,6 +190,24 @@ impl<K: Ord + Clone, V: Clone> StateMap<K, V> {
         K: Borrow<Q>,
     {
         self.0.remove_with_key(key)
+    }
+
+    /// Removes the entries whose keys are in a range, and returns them in their order. A range that starts after its end has none.
+    pub fn remove_range(&mut self, range: impl RangeBounds<K>) -> Vec<(K, V)> {
+        self.remove_selected(&|key| place_in_range(key, &range))
+    }
+
+    /// Removes the entries that [`prefix`](Self::prefix) selects, and returns them in their order.
+    pub fn remove_prefix<P: ?Sized>(&mut self, prefix: &P) -> Vec<(K, V)>
+    where
+        K: HasPrefix<P>,
+    {
+        self.remove_selected(&|key| key.compare_prefix(prefix))
+    }
+
+    fn remove_selected(&mut self, place: &dyn Fn(&K) -> Ordering) -> Vec<(K, V)> {
+        let keys = Vec::from_iter(self.select(place).map(|(key, _)| key.clone()));
+        keys.iter().filter_map(|key| self.remove_entry(key)).collect()
     }
 
     /// Returns the place of a key, to read, change or fill it.

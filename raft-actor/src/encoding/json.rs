@@ -36,7 +36,8 @@ pub(crate) fn path_of_variant(encoded: &[u8]) -> Option<String> {
     Some(nested.map_or_else(|| name.to_owned(), |(field, name)| format!("{field}.{name}")))
 }
 
-fn split_variant(encoded: &[u8]) -> Option<(&str, &[u8])> {
+/// Returns the name of the variant and its data, if the value is a variant with data.
+pub(crate) fn split_variant(encoded: &[u8]) -> Option<(&str, &[u8])> {
     let mut rest = if let [NOT_PLAIN, _, value @ ..] = encoded { value } else { encoded };
     rmp::decode::read_map_len(&mut rest).ok().filter(|entries| *entries == 1)?;
     rmp::decode::read_str_from_slice(rest).ok()

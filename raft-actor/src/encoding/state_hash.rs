@@ -72,8 +72,10 @@ fn is_hash_table(type_name: &str) -> bool {
 /// Returns the hash of the default of a standard type. The value alone would not do, because 0 and `false` differ in an untagged enum.
 fn hash_of_default(type_name: &str) -> Option<u64> {
     let path = type_name.trim_start_matches('&').split('<').next()?;
-    // A command keeps its hash when one of these maps replaces the other.
-    let path = if path == "raft_actor::collections::state_map::StateMap" { "alloc::BTreeMap" } else { path };
+    // A command keeps its hash when one of these maps replaces another.
+    let is_own_map =
+        matches!(path, "raft_actor::collections::state_map::StateMap" | "raft_actor::collections::table::Table");
+    let path = if is_own_map { "alloc::BTreeMap" } else { path };
     let (module, name) = path.rsplit_once("::").unwrap_or(("core", path));
     if !matches!(module.split("::").next()?, "core" | "alloc" | "std") {
         return None;

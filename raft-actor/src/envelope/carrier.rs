@@ -107,6 +107,16 @@ pub(crate) enum Carried {
         id: u64,
         unix_ms: u64,
     },
+    /// Why have the jobs with these ids failed at the receiver's workers?
+    AsksJobFailures {
+        id: u64,
+        jobs: Vec<String>,
+    },
+    /// The answer to [`AsksJobFailures`](Self::AsksJobFailures), for the jobs of which the sender knows.
+    JobFailures {
+        id: u64,
+        failures: Vec<crate::envelope::JobFailure>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -277,6 +287,11 @@ mod tests {
                   \x84\xa5build\x01\xa4hash\x02\xa6status\xa7Stopped\xa7lineage\x03"),
             (Carried::AsksLostFile { id: 7 }, b"\x81\xacAsksLostFile\x81\xa2id\x07"),
             (Carried::LostFile { id: 7, loss: Some("x".to_owned()) }, b"\x81\xa8LostFile\x82\xa2id\x07\xa4loss\xa1x"),
+            (Carried::AsksJobFailures { id: 7, jobs: vec!["a-1".to_owned()] },
+                b"\x81\xafAsksJobFailures\x82\xa2id\x07\xa4jobs\x91\xa3a-1"),
+            (Carried::JobFailures { id: 7, failures: vec![
+                crate::envelope::JobFailure { id: "a-1".to_owned(), attempt: 2, reason: "x".to_owned() }] },
+                b"\x81\xabJobFailures\x82\xa2id\x07\xa8failures\x91\x83\xa2id\xa3a-1\xa7attempt\x02\xa6reason\xa1x"),
             (Carried::HasWaiters, b"\xaaHasWaiters"),
             (Carried::Speed(SpeedReport { disk: time, ..SpeedReport::default() }),
                 b"\x81\xa5Speed\x83\xa4disk\x05\xa7machine\x00\xacdeclines_for\x00"),

@@ -64,6 +64,10 @@ pub(crate) struct NodeChannels {
     pub(crate) log: Arc<LogCounters>,
     /// Histograms of how long this group takes to commit entries and to apply them.
     pub(crate) latencies: GroupLatencies,
+    /// The same for the handlers in all groups of the host.
+    pub(crate) handler_times: Arc<crate::state_machine::handler_times::HandlerTimes>,
+    /// Returns the size of the newest snapshot.
+    pub(crate) snapshot_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
     /// Returns the initial members of a new cluster that this host still waits for, or `None` if that is unknown at the
     /// moment.
     pub(crate) waiting_for: Box<dyn Fn() -> Option<Vec<u64>> + Send + Sync>,
@@ -100,7 +104,7 @@ pub(crate) struct NodeChannels {
 
 impl NodeChannels {
     /// Sends a request to the member at once, and [waits](Self::wait_for_answer) for its answer.
-    pub(super) fn ask<O, F: FnOnce(oneshot::Sender<O>) -> DirectRequest>(
+    pub(crate) fn ask<O, F: FnOnce(oneshot::Sender<O>) -> DirectRequest>(
         &self,
         request: F,
     ) -> impl Future<Output = Result<O, StopReason>> + use<O, F> {

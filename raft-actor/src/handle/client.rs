@@ -18,7 +18,7 @@ use super::{DirectRequest, RaftAdmin, RaftHandle, ReadError, WriteBatch, WriteEr
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer, ObservedReads};
 use crate::callers::permits::RequestCountAndBytes;
 use crate::callers::{Failure, RequestKind, WaitingCallers};
-use crate::client::{DeliveryHost, RaftClient, Workers};
+use crate::client::{DeliveryHost, RaftClient, Workers, result_of_command};
 use crate::clock::Clock;
 use crate::messages::HandlesCommand;
 use crate::state_machine::waiters::{Waiter, WaiterReply};
@@ -142,8 +142,7 @@ impl<S: StateMachine> RaftHandle<S> {
     where
         S: HandlesCommand<M>,
     {
-        let response = self.write_as_leader(term, S::wrap_command(message));
-        Box::pin(async { S::unwrap_response(response.await?).ok_or(WriteError::BadResponse {}) })
+        result_of_command::<S, M, _>(|| self.write_as_leader(term, S::wrap_command(message)))
     }
 
     fn direct(&self) -> DirectSender {

@@ -58,6 +58,10 @@ pub(crate) enum DirectRequest {
     },
     /// The member will shut down when the workers have finished.
     AnnounceStop,
+    /// Ask all members why these jobs have failed at their workers, within this time.
+    JobFailures(Vec<String>, Duration, OneshotSender<Vec<crate::envelope::JobFailure>>),
+    /// A test may have skipped time. Answer with whether this member leads, has recorded that time, and has fired the timers that are due.
+    FollowSkippedTime(OneshotSender<bool>),
     /// Answer with the present log time.
     LogTime(OneshotSender<Duration>),
     /// See [`HostExtension::pass_on_versions`](crate::host::HostExtension::pass_on_versions).

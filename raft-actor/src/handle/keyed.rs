@@ -11,8 +11,8 @@ use raft_actor_core::Time;
 
 use super::{RaftHandle, ReadError, WriteError};
 use crate::callers::observation::{LastSeenAnswer, ObservedAnswer};
-use crate::client::RaftClient;
 use crate::client::engine::{Attempts, KEYED_TIMEOUT_MAX, Repetition, Route, UPGRADE_DELAYS_MS};
+use crate::client::{RaftClient, result_of_command};
 use crate::clock::Clock;
 use crate::encoding::hash_command;
 use crate::messages::HandlesCommand;
@@ -122,8 +122,7 @@ impl<S: StateMachine> KeyedHandle<S> {
     where
         S: HandlesCommand<M>,
     {
-        let response = self.apply_once(S::wrap_command(message));
-        Box::pin(async { S::unwrap_response(response.await?).ok_or(WriteError::BadResponse {}) })
+        result_of_command::<S, M, _>(|| self.apply_once(S::wrap_command(message)))
     }
 
     fn encode(

@@ -99,7 +99,22 @@ impl Metrics {
         let apply = Latency::sum_of(groups.iter().map(|group| &*group.node.latencies.apply));
         let help = "Time that the state machine needs for the entries it is given together.";
         self.histogram("raft_apply_duration_seconds", help, &apply);
+        self.write_handlers(node);
+        let help = "The size of the newest snapshot, as the sum over all groups.";
+        self.gauge("raft_snapshot_bytes", help, groups.iter().map(|group| (group.node.snapshot_bytes)()).sum());
         node.node.transport_metrics.iter().for_each(|add| add(self));
+    }
+
+    fn write_handlers(&mut self, node: &RaftAdmin) {
+        for (name, times, errors) in node.node.handler_times.read() {
+            let actor = label_value(name.actor.trim_start_matches("r#"));
+            let handler = name.handler.trim_start_matches("r#");
+            let labels = format!(",actor=\"{actor}\",handler=\"{handler}\",kind=\"{}\"", name.kind);
+            let help = "Time that a handler runs on this node, without its wait for the log.";
+            self.labelled_histogram("raft_handler_duration_seconds", help, &labels, &times);
+            let help = "How often a handler has returned Err on this node.";
+            self.samples("raft_handler_errors_total", help, "counter", [(labels, errors.to_string())]);
+        }
     }
 
     /// Only leaders report, so that each group counts once.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{RaftAdmin, ReadError, WriteError};
+use super::{DirectRequest, RaftAdmin, ReadError, WriteError};
 use crate::collections::OutboxStep;
 use crate::encoding::encode_into;
 use crate::encoding::writer::Writable;
@@ -55,6 +55,29 @@ impl RaftAdmin {
     pub async fn outboxes(&self) -> Result<Vec<OutboxReport>, ReadError> {
         self.read_barrier().await?;
         if self.status().is_standby() { Err(ReadError::Standby {}) } else { Ok(self.node.backlog.read().outboxes) }
+    }
+
+    /// Like [`outboxes`](Self::outboxes), and asks the workers of all members [why](crate::collections::RetryTime::because) the failing
+    /// messages fail. That waits up to an election timeout for a silent member.
+    ///
+    /// # Errors
+    /// The errors of [`outboxes`](Self::outboxes).
+    pub async fn outboxes_with_reasons(&self) -> Result<Vec<OutboxReport>, ReadError> {
+        let mut outboxes = self.outboxes().await?;
+        let mut failing = Vec::new();
+        for OutboxReport { name, failing_messages, .. } in &mut outboxes {
+            failing.extend(failing_messages.iter_mut().map(|message| (format!("{name}-{}", message.id), message)));
+        }
+        if !failing.is_empty() {
+            let ids = failing.iter().map(|(id, _)| id.clone()).collect();
+            let asked = self.node.ask(|answer| DirectRequest::JobFailures(ids, self.timeout, answer));
+            let failures = asked.await.map_err(|reason| ReadError::NodeStopped { reason })?;
+            for (id, message) in failing {
+                let last = failures.iter().filter(|failure| failure.id == id).max_by_key(|failure| failure.attempt);
+                message.reason = last.map(|failure| failure.reason.clone());
+            }
+        }
+        Ok(outboxes)
     }
 
     /// [Pauses](OutboxStep::set_paused) or resumes the outbox with this name.

@@ -70,6 +70,7 @@ pub(super) struct SharedHostResources {
     /// Whether the host runs entirely on the caller's thread, and may start no other.
     pub(super) is_on_one_thread: bool,
     pub(super) budget: Arc<crate::state_machine::HostBudget>,
+    pub(super) handler_times: Arc<crate::state_machine::handler_times::HandlerTimes>,
     /// The addresses of other hosts that the operator has configured.
     pub(super) peers: BTreeMap<NodeId, String>,
     pub(super) message_bytes_max: u64,

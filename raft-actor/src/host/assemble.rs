@@ -48,7 +48,7 @@ pub(super) fn assemble(
     let node = builder.node.expect("validated before");
     warn_if_not_told_to_found(&builder, &opened);
     let mut transport = builder.transport.take().expect("validated before");
-    let clock = builder.clock.take().unwrap_or_else(Clock::start);
+    let clock = builder.clock.take().unwrap_or_else(Clock::start).with_skipped(builder.skipped_time.take());
     let monitor = LinkMonitor::new(clock.clone(), builder.member.election_timeout());
     let link_monitor = transport.monitor_links(monitor.clone()).then_some(monitor);
     let seed = builder.draw_seed();
@@ -87,6 +87,7 @@ pub(super) fn assemble(
     let resources = SharedHostResources {
         node,
         cluster: builder.cluster.into(),
+        handler_times: crate::state_machine::handler_times::HandlerTimes::new(clock.clone()),
         clock,
         observer: builder.observer,
         log,

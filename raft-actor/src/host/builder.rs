@@ -72,6 +72,7 @@ pub struct HostBuilder {
     pub(super) placement: Placement,
     seed: Option<u64>,
     pub(super) clock: Option<Clock>,
+    pub(super) skipped_time: Option<crate::clock::SkippedTime>,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) observer: Option<Arc<dyn Observer>>,
     pub(super) index_after_recovery: Option<LogIndex>,
@@ -102,6 +103,7 @@ impl Default for HostBuilder {
             placement: Placement::default(),
             seed: None,
             clock: None,
+            skipped_time: None,
             disk: Arc::new(HostDisk::default()),
             observer: None,
             index_after_recovery: None,
@@ -113,6 +115,11 @@ impl Default for HostBuilder {
 }
 
 impl HostBuilder {
+    pub(crate) fn skip_time_with(mut self, skipped: &crate::clock::SkippedTime) -> Self {
+        self.skipped_time = Some(skipped.clone());
+        self
+    }
+
     /// Lets a recovered group continue above this index, instead of one that follows from the clock. The checks of the
     /// simulator need memory for each index.
     #[doc(hidden)]

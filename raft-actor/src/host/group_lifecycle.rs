@@ -121,7 +121,7 @@ impl HostActor {
         let lifetime = new.lifetime;
         let hold = Arc::clone(&new.hold);
         let workers = Arc::new(Workers::new(new.config.stop_grace, new.config.pauses_jobs));
-        let started = self.start_node(host, new);
+        let started = self.start_node(host, new, Arc::clone(&workers));
         let node = started.node;
         let (typed_queue, queue) = started.queues;
         self.inbound.groups.insert(group, node.clone());
@@ -157,6 +157,8 @@ impl HostActor {
             stopped: has_stopped,
             log: Arc::clone(&self.resources.log.counters),
             latencies: started.latencies,
+            handler_times: Arc::clone(&self.resources.handler_times),
+            snapshot_bytes: Box::new(snapshots.size_of_newest()),
             backups: Arc::new(Semaphore::new(1)),
             requests: node.recipient(),
             waiter_limit: started.waiter_limit,
@@ -181,7 +183,7 @@ impl HostActor {
     }
 
     /// Starts a group's member on one of the host's nodes, and the actor of its state machine, as [`judge_start`] decides.
-    fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart) -> StartedNode {
+    fn start_node(&mut self, host: &Addr<Self>, new: GroupToStart, workers: Arc<Workers>) -> StartedNode {
         let GroupToStart { group, opened, loaded, past, config, traits, seed, lifetime, .. } = new;
         let OpenedGroup { machine, owner, recovered, snapshots, is_emptied } = opened;
         let resources = Arc::clone(&self.resources);
@@ -290,6 +292,7 @@ impl HostActor {
             budget: Arc::clone(&resources.budget),
             clock: clock.clone(),
             apply_times: Arc::clone(&started.latencies.apply),
+            handler_times: Some(Arc::clone(&resources.handler_times)),
             exists,
         };
         let member = UnwiredMember {
@@ -312,6 +315,7 @@ impl HostActor {
             events: started.events.clone(),
             commit_times: Arc::clone(&started.latencies.commit),
             waiter_limit: started.waiter_limit.clone(),
+            workers,
             seed,
         };
         node.do_send(StartMember(Box::new(move |local| member.wire(local))));

@@ -59,6 +59,7 @@ pub(super) struct UnwiredMember {
     pub(super) events: EventPublisher,
     pub(super) commit_times: Arc<Histogram>,
     pub(super) waiter_limit: WaiterLimit,
+    pub(super) workers: Arc<crate::client::Workers>,
     pub(super) seed: u64,
 }
 
@@ -129,6 +130,7 @@ impl UnwiredMember {
             check_state_every: config.check_state_every,
             data_dir: resources.data_dir.clone(),
             file_checks: resources.file_checks.clone(),
+            workers: self.workers,
             run: self.seed,
         })
     }

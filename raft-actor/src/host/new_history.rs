@@ -152,6 +152,7 @@ impl OpenedGroup {
                 LoadOutcome::Failed(_)
                 | LoadOutcome::NotMigrated(_)
                 | LoadOutcome::ChangesKeys(_)
+                | LoadOutcome::HasDuplicates(_)
                 | LoadOutcome::Diverged => false,
             };
             let progress = StandbyProgress::new(load, loaded.covered.position.index, false);

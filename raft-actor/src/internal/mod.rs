@@ -6,7 +6,7 @@ mod values;
 
 pub use options::{
     accept_any_replay, compare_each_command, found_alone_unless_founded, mark_snapshot_every_as_default,
-    name_replay_option, watch_file,
+    name_replay_option, skip_time_with, watch_file,
 };
 pub use values::{
     check_written, decode_part, decode_without_loss, encode_in_handler, hash_table_within, is_encoded_size_at_most,
@@ -18,22 +18,24 @@ pub use crate::callers::ErrorCode;
 pub use crate::client::delivery::{HostedJob, Workers};
 pub use crate::collections::search::CollectionsWithin;
 pub use crate::contained_panics::{contain_panic, contain_panic_in_future, is_panic_for_hook};
+pub use crate::envelope::JobFailure;
 pub use crate::host::extension::{ExtensionListener, HostExtension};
 pub use crate::host::group_options::founded_by_majority;
 pub use crate::host::operator_labels::ZONE_LABEL;
 pub use crate::host::salvage::SalvagedState;
 pub use crate::host_build::{HostBuild, OnlyForBuild};
-pub use crate::local_cluster::TestComparison;
+pub use crate::local_cluster::{TestComparison, advance};
 pub use crate::log_storage::directory::DataDirectory;
 pub use crate::log_storage::identity::Identity;
 pub use crate::log_storage::lost_files::ProgramFile;
+pub use crate::named_queries::NamedQueries;
 pub use crate::remedy::Remedy;
 pub use crate::state_machine::apply_span::ApplySpan;
 pub use crate::state_machine::date_and_random::DateAndSeed;
 pub use crate::state_machine::digest::InnerDigest;
 pub use crate::state_machine::guard::CommandComparison;
 pub use crate::state_machine::key_table::{FirstUse, KeyLimits, KeyTable};
-pub use crate::state_machine::nesting::Nesting;
+pub use crate::state_machine::nesting::{Nesting, Requests, RequestsMark};
 pub use crate::state_machine::query_context::{date_of, with_date};
 pub use crate::state_machine::rollback::Rollback;
 pub use crate::state_machine::variants::is_unknown_variant;

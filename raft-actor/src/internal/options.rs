@@ -20,6 +20,11 @@ pub fn compare_each_command(mut host: HostBuilder, comparison: &Arc<CommandCompa
     host
 }
 
+/// Lets the log time and the date of this host [jump](super::advance) together with those of the other hosts that have this `skipped`.
+pub fn skip_time_with(host: HostBuilder, skipped: &crate::clock::SkippedTime) -> HostBuilder {
+    host.skip_time_with(skipped)
+}
+
 /// Tells the host how the program's command line spells [`accept_replay`](HostBuilder::accept_replay), so that the refusal after a crash
 /// ends with words that the user can copy.
 pub fn name_replay_option(mut host: HostBuilder, option: &'static str) -> HostBuilder {

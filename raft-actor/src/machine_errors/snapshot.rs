@@ -79,7 +79,7 @@ const NO_SPACE: &str = ". A snapshot needs space for the whole state, beside the
 /// Returns advice for a state machine that has failed at `action`.
 fn advice(action: &str) -> &'static str {
     match action {
-        "load" => ". If this is the state of another application or of a newer build, start that one with it",
+        "load" => ". If this is the state of another application or another build, start that one with it",
         _ => "",
     }
 }

@@ -50,6 +50,7 @@ pub mod guide {
     page!(outside, "guide/OUTSIDE.md");
     page!(reads, "guide/READS.md");
     page!(services, "guide/SERVICES.md");
+    page!(tables, "guide/TABLES.md");
     page!(several_actors, "guide/SEVERAL_ACTORS.md");
     page!(simulation, "guide/SIMULATION.md");
     page!(state_machines, "guide/STATE_MACHINES.md");

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 pub use actix::Message;
 pub use serde;
 
+pub use crate::state_machine::handler_times::HandlerSite;
 pub use crate::state_machine::old_rules::unnamed_fields;
 use crate::state_machine::query_context::with_date;
 use crate::state_machine::supervision::is_rehearsing;
@@ -30,7 +31,7 @@ pub fn in_last_version() -> QueryContext {
     QueryContext::default().with_version(u32::MAX)
 }
 
-/// What the handler of a timer has returned. Behind a reference, a call finds [`IsResult`] first, if it is a `Result`.
+/// What a handler has returned. Behind a reference, a call finds [`IsResult`] first, if it is a `Result`.
 pub struct Returned<R>(pub R);
 
 pub trait IsResult {

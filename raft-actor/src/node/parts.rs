@@ -230,5 +230,6 @@ parts! {
     lost_files: membership::lost_files::LostFileQuestions => run(),
     clock_check: time::clock_check::ClockCheck => run(),
     clock_poll: time::clock_poll::ClockPoll => run(status),
+    job_failures: requests::job_failures::JobFailureQuestions => run(),
     shutdown: shutdown::Shutdown,
 }

@@ -158,6 +158,7 @@ pub(crate) struct MemberSetup {
     pub(crate) executables: Arc<crate::executable::PeerExecutables>,
     pub(crate) data_dir: Option<(Arc<dyn crate::log_storage::disk::Disk>, std::path::PathBuf)>,
     pub(crate) file_checks: Option<Arc<crate::log_storage::lost_files::FileChecks>>,
+    pub(crate) workers: Arc<crate::client::Workers>,
     /// A number that differs each time the node starts.
     pub(crate) run: u64,
 }

@@ -23,7 +23,7 @@ mod runner;
 mod tests;
 
 pub use api::apply_context::ApplyContext;
-pub use api::backlog::OutboxReport;
+pub use api::backlog::{FailingMessage, OutboxReport};
 pub use api::blocking_runtime::BlockingRuntime;
 pub(crate) use api::digest;
 pub use api::digest::Digest;
@@ -54,8 +54,8 @@ pub(crate) use api::needs::Needs;
 pub(crate) use api::on_disk::{CommandCheck, LastCommit, MigrationHooks};
 pub(crate) use api::panics::panic_message;
 pub(crate) use api::{
-    backlog, date_and_random, dropped_feeds, hooks, key_table, nesting, old_rules, old_state, query_context, random,
-    rollback, schema, told, variants,
+    backlog, date_and_random, dropped_feeds, duplicates, hooks, key_table, nesting, old_rules, old_state,
+    query_context, random, rollback, schema, told, variants,
 };
 pub(crate) use formats::versions::Versions;
 pub(crate) use formats::{entry, snapshots};
@@ -73,7 +73,7 @@ pub(crate) use parts::requests::{ReadRequests, WriteRequests};
 pub(crate) use parts::saving::{check_stored, confirm_loaded, freeze, load_foreign, load_past, load_sessions, save};
 pub(crate) use parts::sessions::{Sessions, SharedSessions};
 pub(crate) use parts::streaming::StreamedSnapshot;
-pub(crate) use parts::{disk_commits, guard, sessions, supervision, views, waiters};
+pub(crate) use parts::{disk_commits, guard, handler_times, sessions, supervision, views, waiters};
 pub(crate) use runner::messages::{
     Applied, Apply, DutyNotice, MachineReportRecipients, SnapshotDone, StateMachineStopped,
 };

@@ -230,6 +230,7 @@ fn parts(node: &Addr<FakeNode>, applied: LogIndex, snapshots: SnapshotStore) -> 
         guard: guard::StateGuard::without_member(Clock::start(), applied),
         budget: Arc::default(),
         apply_times: Arc::default(),
+        handler_times: None,
         owner: StateOwner { cluster: "tests".into(), group: GroupId::new(1) },
         covered,
         sessions: Sessions::default().into(),

@@ -2,6 +2,7 @@
 
 mod answers;
 mod crashes;
+mod indexes;
 mod outboxes;
 mod pauses;
 

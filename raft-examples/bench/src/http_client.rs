@@ -41,12 +41,23 @@ impl HttpClient {
     /// Sends a request and waits for its response. `line` is the request line without the version. Any status in
     /// `expected` counts as a success.
     pub(super) async fn request(&self, line: &str, body: &[u8], expected: &[u16]) -> Result<(), String> {
+        self.send(line, "", body, expected).await
+    }
+
+    /// Like [`request`](Self::request), with the content type of JSON. It expects the status 200.
+    pub(super) async fn send_json(&self, line: &str, body: &str) -> Result<(), String> {
+        self.send(line, "Content-Type: application/json\r\n", body.as_bytes(), &[200]).await
+    }
+
+    /// `headers`: further ones, each with the end of its line.
+    async fn send(&self, line: &str, headers: &str, body: &[u8], expected: &[u16]) -> Result<(), String> {
         let idle = self.idle.borrow_mut().pop();
         let mut connection = match idle {
             Some(connection) => connection,
             None => Connection::open(&self.address).await.map_err(|error| error.to_string())?,
         };
-        let head = format!("{line} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n", self.address, body.len());
+        let head =
+            format!("{line} HTTP/1.1\r\nHost: {}\r\n{headers}Content-Length: {}\r\n\r\n", self.address, body.len());
         let mut request = head.into_bytes();
         request.extend_from_slice(body);
         let status = connection.exchange(&request).await.map_err(|error| error.to_string())?;

@@ -26,6 +26,7 @@ pub mod entities;
 mod failover;
 mod groups;
 mod heartbeat_gaps;
+pub mod help_desk;
 mod host_setup;
 mod http_client;
 mod key_sequence;

@@ -183,6 +183,7 @@ Examples:
   raft-bench entities                                    # entities beside plain groups; see raft-bench entities --help
   raft-bench http                                        # raft-kv beside a handler that does nothing; see raft-bench http --help
   raft-bench services                                    # an actor behind the server, beside raft-kv; see raft-bench services --help
+  raft-bench help-desk                                   # tables and atomic handlers; see raft-bench help-desk --help
   raft-bench maps                                        # a supervised state as its map grows; see raft-bench maps --help
   raft-bench state                                       # snapshots and backups of a large state; see raft-bench state --help
   raft-bench postgres                                    # an actor beside PostgreSQL; see raft-bench postgres --help

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use raft_actor_bench::bare_http::{self, HttpBench};
 use raft_actor_bench::entities::{self, EntitiesBench};
+use raft_actor_bench::help_desk::{self, HelpDeskBench};
 use raft_actor_bench::large_state::{self, StateBench};
 use raft_actor_bench::maps::{self, MapsBench};
 use raft_actor_bench::options::RaftBench;
@@ -32,6 +33,7 @@ async fn run_command() -> Result<(), Box<dyn std::error::Error>> {
     match rest().next().as_ref().and_then(|command| command.to_str()) {
         Some("actors") => waiters_and_timers::run(ActorsBench::parse_from(rest())).await,
         Some("entities") => entities::run(EntitiesBench::parse_from(rest())).await,
+        Some("help-desk") => help_desk::run(HelpDeskBench::parse_from(rest())).await,
         Some("http") => bare_http::run(HttpBench::parse_from(rest())).await,
         Some("maps") => maps::run(MapsBench::parse_from(rest())).await,
         #[cfg(feature = "postgres")]
@@ -63,6 +65,9 @@ fn main() -> ExitCode {
     #[cfg(feature = "postgres")]
     if let Some(exit_code) = raft_actor_bench::postgres::run_if_server() {
         return exit_code;
+    }
+    if help_desk::is_node() {
+        return help_desk::run_node();
     }
     if maps::is_node() {
         return maps::run_node();

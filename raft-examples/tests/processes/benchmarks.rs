@@ -38,6 +38,15 @@ fn state_benchmark_times_each_step() {
 }
 
 #[test]
+fn help_desk_benchmark_compares_the_example_with_its_variants() {
+    let rows = rows_of("help-desk --tickets 30 --clients 2 --requests 5 --repeat 1");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["request"])), ["page", "change", "open"]);
+    for figure in ["atomic_to_plain", "table_to_handwritten", "metrics_percent"] {
+        assert!(rows.iter().all(|row| row[figure].is_f64()), "{rows:?}");
+    }
+}
+
+#[test]
 fn maps_benchmark_times_both_maps() {
     let rows = rows_of("maps --entries 100 --writes 5 --repeat 1");
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["map"])), ["StateMap", "BTreeMap"]);

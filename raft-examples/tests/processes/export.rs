@@ -47,6 +47,42 @@ fn jq_reads_an_export_without_changing_a_value() {
 }
 
 #[test]
+fn sizes_count_the_entries_of_each_collection() {
+    use raft_actor::prelude::{ApplyContext, DateTimers, Feed, Outbox};
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Post {
+        mail: Outbox<u8>,
+        news: Feed<u8>,
+        dates: DateTimers<u8>,
+        users: StateMap<u8, u8>,
+        count: u8,
+    }
+
+    let mut post = Post::default();
+    let ctx = ApplyContext::for_test(1, std::time::Duration::ZERO);
+    for item in 0..40 {
+        post.mail.push(item, &ctx).expect("there is room");
+        post.news.push(item, &ctx);
+        post.dates.set(item, std::time::UNIX_EPOCH + std::time::Duration::from_secs(item.into()));
+        post.users.insert(item, item);
+    }
+    let mut state = Vec::new();
+    Post::save(post, &mut state).expect("it can be saved");
+    let place = tempfile::tempdir().expect("a temporary directory");
+    write_from_state(&place.path().join("post"), "test", &mut state.as_slice()).expect("a file");
+    let printed = run_in_shell(place.path(), "$0 export post --sizes --json");
+    let rows =
+        Vec::from_iter(printed.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON")));
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(|row| row["entries"].as_u64())),
+        [Some(40), Some(40), Some(40), Some(40), None]
+    );
+    // The rest is the head of the struct.
+    assert_eq!(rows.iter().filter_map(|row| row["bytes"].as_u64()).sum::<u64>(), state.len() as u64 - 1, "{printed}");
+}
+
+#[test]
 fn running_node_is_exported_like_its_backup() {
     let cluster = kv::start(1);
     cluster.write_until_accepted("a.b", "1");

@@ -206,6 +206,23 @@ fn copy_of_a_backup_pays_nothing_until_its_jobs_are_resumed() {
 }
 
 #[test]
+fn operator_sees_why_a_payment_fails_and_looks_its_order_up() {
+    // Nothing listens on a port that the site has only reserved.
+    let unused = raft_test_clusters::PortBlock::reserve();
+    let mut site = Site::of("orders", &[&format!("--payments=http://{}/pay", unused.app(0))]);
+    site.found(3);
+    place(&site.http, 1, 5..6);
+    for host in 1..=3 {
+        eventually("the reason is shown", || site.succeed(host, "jobs").contains("onnection refused").then_some(()));
+    }
+    assert_eq!(site.json(2, "ask show --entity 5"), [site.http.get(1, "/orders/5").json()]);
+    site.fail(2, "ask show", "The types are: order");
+    site.fail(2, "ask list --type order --entity 5", "The queries are: show");
+    let metrics = (1..=3).map(|host| site.http.get(host, "/raft/metrics").text);
+    assert!(String::from_iter(metrics).contains(r#"actor="Order",handler="place",kind="command",le="+Inf"} 1"#));
+}
+
+#[test]
 fn orders_are_listed_in_pages() {
     let (site, _calls) = start_orders(1);
     place(&site.http, 1, 0..7);

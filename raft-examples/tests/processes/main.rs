@@ -23,6 +23,7 @@ mod explicit_founding;
 mod export;
 mod fatal_entry;
 mod from_postgres;
+mod help_desk;
 mod host_with_groups;
 mod http_api;
 mod jobs;

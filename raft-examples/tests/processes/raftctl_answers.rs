@@ -217,8 +217,17 @@ fn no_command_takes_foreign_json_for_success() {
     let bank = steps("76219903-bank");
     let backup = bank.iter().find(|step| step.command.starts_with("backup")).expect("a backup");
     assert_eq!(run(dir.path(), &backup.command, backup.playback()).0, 0, "restore needs the file");
-    let more =
-        ["watch", "record events", "backup -", "export", "page", "jobs drop 1-1", "jobs pause a", "jobs resume a"];
+    let more = [
+        "watch",
+        "record events",
+        "backup -",
+        "ask count",
+        "export",
+        "page",
+        "jobs drop 1-1",
+        "jobs pause a",
+        "jobs resume a",
+    ];
     let commands = BTreeSet::from_iter(bank.iter().map(|step| step.command.as_str()).chain(more));
 
     let help = run_expecting_success(&["--help"]);

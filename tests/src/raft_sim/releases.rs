@@ -18,6 +18,7 @@ mod ledger;
 mod migrations;
 mod operator;
 mod process;
+mod seating;
 mod shops;
 mod situations;
 mod turns;

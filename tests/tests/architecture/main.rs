@@ -104,7 +104,7 @@ fn framework_does_not_depend_on_its_transports() {
 
 /// The modules of the framework, from the bottom to the top.
 const MODULE_ORDER: &str = "log text_files revision remedy local_secret contained_panics manual group tasks registry executable latency metrics clock clock_rule catch_up busy_poll encoding member_recipient events builds host_build envelope verdict observer \
-    transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes client recovery backup \
+    transport log_storage machine_errors history callers state_machine messages collections date_and_random migrations attributes named_queries client recovery backup \
     handle nested replication node host remote extension local_cluster test_counter web internal prelude";
 
 /// A module uses only those before it, so there is no cycle. Only the last three may use the crate's re-exports.
@@ -134,8 +134,10 @@ fn modules_use_only_lower_modules() {
 /// polls for work, gathers requests or contains panics, the key of the entity that is answering, and the span of the command that is being applied. The simulated
 /// program with mistakes also reaches its observer in this way, and SQLite's progress handler its connection. A migration
 /// remembers the feeds that it has read. A leader names its executable to the
-/// decoder while it checks commands.
-const THREAD_LOCAL_FILES: [&str; 18] = [
+/// decoder while it checks commands. A table notes its duplicates during a load, and a handler finds the metrics of its host.
+const THREAD_LOCAL_FILES: [&str; 20] = [
+    "raft-actor/src/state_machine/api/duplicates.rs",
+    "raft-actor/src/state_machine/parts/handler_times.rs",
     "raft-actor/src/host_build.rs",
     "raft-actor/src/state_machine/api/dropped_feeds.rs",
     "raft-actor/src/contained_panics.rs",
@@ -173,6 +175,8 @@ fn no_static_variables_exist() {
     found.retain(|place| !place.contains("static ZEROS: [u8;"));
     // This flag only lowers the level of a repeated warning.
     found.retain(|place| !place.contains("static __HAS_WARNED:"));
+    // Such a value has only the name and the number of a handler. Each host has its own counts.
+    found.retain(|place| !(place.contains("SITE: ") && place.contains("HandlerSite")));
     // A program chooses its allocator with a static.
     found.retain(|place| {
         !((place.contains("/src/bin/") || place.contains("/main.rs")) && place.contains("static ALLOCATOR:"))

@@ -36,7 +36,7 @@ pub struct Auction {
     wallets: crate::wallets::Wallets,
 }
 
-#[handlers]
+#[handlers(atomic)]
 impl Auction {
     pub fn bid(&mut self, item: String, bid: Bid, ctx: &mut ApplyContext<'_>) -> Outcome {
         // After an outage, a late bid can come before the timer.
@@ -55,6 +55,17 @@ impl Auction {
             self.wallets.deposit(previous.bidder, previous.amount);
         }
         Outcome::Accepted
+    }
+
+    /// Bids for all of these items, or for none.
+    pub fn bid_for_set(&mut self, items: Vec<String>, bid: Bid, ctx: &mut ApplyContext<'_>) -> Result<(), Outcome> {
+        for item in items {
+            let outcome = self.bid(item, bid.clone(), ctx);
+            if outcome != Outcome::Accepted {
+                return Err(outcome);
+            }
+        }
+        Ok(())
     }
 
     pub fn close_at(&mut self, item: String, date: SystemTime) {
@@ -93,4 +104,14 @@ fn a_sold_item_takes_no_bid() {
     auction.close("vase".into(), ctx);
     assert_eq!(auction.bid("vase".into(), Bid { bidder: "bob".into(), amount: 20 }, ctx), Outcome::Sold);
     raft_actor::state_machine::assert_survives_snapshot(&auction);
+}
+
+#[test]
+fn a_refused_set_costs_nothing() {
+    let mut auction = Auction::default();
+    let ctx = &mut ApplyContext::for_test(1, Duration::ZERO);
+    auction.wallets.deposit("ada".into(), 15);
+    let bid = Bid { bidder: "ada".into(), amount: 10 };
+    assert_eq!(auction.bid_for_set(vec!["cup".into(), "saucer".into()], bid, ctx), Err(Outcome::NoFunds));
+    assert_eq!((auction.best("cup".into()), auction.wallets.balance("ada".into())), (None, 15));
 }

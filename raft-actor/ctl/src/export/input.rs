@@ -34,12 +34,14 @@ pub(super) struct Input<'a> {
     buffer: Vec<u8>,
     /// The number of bytes of `buffer` that were read.
     at: usize,
+    /// The number of bytes before the buffer.
+    passed: u64,
 }
 
 impl<'a> Input<'a> {
     /// Reads what comes before the MessagePack of a state.
     pub(super) fn open(pieces: &'a mut dyn Iterator<Item = io::Result<Vec<u8>>>) -> Result<Self> {
-        let mut input = Self { pieces, buffer: Vec::new(), at: 0 };
+        let mut input = Self { pieces, buffer: Vec::new(), at: 0, passed: 0 };
         input.fill(SQLITE_MAGIC.len())?;
         if input.buffered().starts_with(SQLITE_MAGIC) {
             return Err(ExportError::Sqlite);
@@ -62,6 +64,11 @@ impl<'a> Input<'a> {
         if self.buffered().is_empty() { Ok(()) } else { Err(ExportError::NotSerde) }
     }
 
+    /// Returns the number of bytes that were read.
+    pub(super) fn offset(&self) -> u64 {
+        self.passed + self.at as u64
+    }
+
     /// Returns the next bytes, as far as they have arrived.
     #[inline]
     pub(super) fn buffered(&self) -> &[u8] {
@@ -82,6 +89,7 @@ impl<'a> Input<'a> {
         {
             let piece = piece.map_err(ExportError::Read)?;
             self.buffer.drain(..self.at);
+            self.passed += self.at as u64;
             self.at = 0;
             if self.buffer.is_empty() {
                 self.buffer = piece;

@@ -8,12 +8,14 @@
 //! | `input` | the tokens of an encoded state |
 //! | `json`, `text` | the JSON of each value |
 //! | `path`, `select` | the part of a state that is printed, and its lines |
+//! | `sizes` | the entries and the bytes of each field |
 
 mod error;
 mod input;
 mod json;
 mod path;
 mod select;
+mod sizes;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -29,7 +31,8 @@ use raft_actor_server::internal::restrict_stdout;
 use self::error::ExportError;
 use self::json::JsonWriter;
 use self::path::ValuePath;
-use self::select::{EntityName, Miss, Selection};
+use self::select::{EntityName, Miss, Pieces, Selection};
+use self::sizes::Sizes;
 use crate::backup::{MAY_BE_OLD, read_chunks};
 use crate::backup_file::{self, CheckedBackup};
 use crate::entity_backup::unusable;
@@ -42,6 +45,7 @@ const EXAMPLE: &str = r#"Examples:
   raftctl export --path customers.ada                             # one record, from the running cluster
   raftctl export --path 'customers["ada@example.com"].plan'       # any key, as JSON in brackets
   raftctl export monday.backup --path customers --lines | jq .value.plan
+  raftctl export monday.backup --sizes                            # what takes the room
   raftctl export --type cart --entity ada                         # one entity
 docs/reference/RAFTCTL.md lists the forms of bytes, large integers and other values that JSON lacks."#;
 
@@ -60,6 +64,9 @@ pub(super) struct ExportOptions {
     /// Print a line with "key" and "value" for each entry of a map, or each item of a list
     #[arg(long)]
     lines: bool,
+    /// Print the entries and the bytes of each field instead, largest first. Those of entities are added up for each type
+    #[arg(long, conflicts_with = "lines")]
+    sizes: bool,
     /// Only the entities of this type, by its name in the program
     #[arg(long = "type", value_name = "NAME")]
     entity_type: Option<String>,
@@ -74,6 +81,21 @@ pub(super) struct ExportOptions {
 impl ExportOptions {
     fn selection(&self) -> Selection {
         Selection { path: self.path.clone().unwrap_or_default(), as_lines: self.lines }
+    }
+
+    /// Prints one state, or adds it to `sizes`.
+    fn export(
+        &self,
+        (selection, state): (&Selection, Pieces<'_>),
+        entity: Option<EntityName<'_>>,
+        json: &mut JsonWriter<'_>,
+        sizes: &mut Sizes,
+    ) -> Result<Option<Miss>, ExportError> {
+        if self.sizes {
+            selection.measure(state, entity.map(|name| name.entity_type), json, sizes)
+        } else {
+            selection.print(state, entity, json)
+        }
     }
 }
 
@@ -101,23 +123,30 @@ pub(super) fn run(
     // An export has the same data as a backup, so a new file gets the same permissions.
     restrict_stdout();
     let mut stdout = io::stdout().lock();
+    let mut sizes = Sizes::default();
     match backup {
         CheckedBackup::Group(backup) => {
             if backup.info().may_be_old {
                 warn(MAY_BE_OLD);
             }
-            export_group(&backup, options, &mut stdout)
+            export_group(&backup, options, &mut stdout, &mut sizes)?;
         }
         CheckedBackup::Entities(backup) => {
             if backup.summary.salvage.is_some() {
                 warn(SALVAGED);
             }
-            export_entities(backup.file, options, &mut stdout)
+            export_entities(backup.file, options, &mut stdout, &mut sizes)?;
         }
     }
+    if options.sizes { sizes.print(out) } else { Ok(()) }
 }
 
-fn export_group(backup: &BackupFile, options: &ExportOptions, out: &mut dyn Write) -> Result<(), Failure> {
+fn export_group(
+    backup: &BackupFile,
+    options: &ExportOptions,
+    out: &mut dyn Write,
+    sizes: &mut Sizes,
+) -> Result<(), Failure> {
     if options.entity_type.is_some() || options.entity.is_some() {
         return Err(Failure::WrongOptions(
             "--type and --entity are for entities, and this is the state of one group; choose a part of it with --path",
@@ -126,14 +155,19 @@ fn export_group(backup: &BackupFile, options: &ExportOptions, out: &mut dyn Writ
     let selection = options.selection();
     let mut json = JsonWriter::new(out);
     let mut state = read_chunks(backup.state().map_err(ExportError::Read)?);
-    match selection.print(&mut state, None, &mut json)? {
+    match options.export((&selection, &mut state), None, &mut json, sizes)? {
         None => Ok(json.flush()?),
         Some(miss) => Err(not_exported(miss.describe(&selection.path, "the state"))),
     }
 }
 
 /// Prints the chosen entities that have the path. It fails if the options choose something, and no entity has it.
-fn export_entities(backup: impl Read, options: &ExportOptions, out: &mut dyn Write) -> Result<(), Failure> {
+fn export_entities(
+    backup: impl Read,
+    options: &ExportOptions,
+    out: &mut dyn Write,
+    sizes: &mut Sizes,
+) -> Result<(), Failure> {
     let selection = options.selection();
     let mut json = JsonWriter::new(out);
     let mut types = BTreeSet::new();
@@ -151,7 +185,7 @@ fn export_entities(backup: impl Read, options: &ExportOptions, out: &mut dyn Wri
         if !is_chosen {
             continue;
         }
-        match selection.print(&mut std::iter::once(Ok(entity.state())), Some(name), &mut json)? {
+        match options.export((&selection, &mut std::iter::once(Ok(entity.state()))), Some(name), &mut json, sizes)? {
             None => has_found = true,
             Some(miss) if nearest.as_ref().is_none_or(|(before, _)| miss.steps > before.steps) => {
                 nearest = Some((miss, format!("the entity {} {:?}", name.entity_type, name.key)));

@@ -6,6 +6,7 @@ use super::error::Result;
 use super::input::{Input, Token};
 use super::json::JsonWriter;
 use super::path::{Step, ValuePath, step_for};
+use super::sizes::Sizes;
 
 /// Maximum number of keys that an error lists.
 const LISTED_MAX: usize = 40;
@@ -62,30 +63,60 @@ impl Miss {
     }
 }
 
+/// The pieces of an encoded state.
+pub(super) type Pieces<'a> = &'a mut dyn Iterator<Item = io::Result<Vec<u8>>>;
+/// Reads the value that begins with a token. Returns whether it is of a kind that it can use.
+type UseValue<'a> = &'a mut dyn FnMut(&mut Input<'_>, Token, &mut JsonWriter<'_>) -> Result<bool>;
+
 impl Selection {
-    /// Prints the selected part of a state, or returns why there is none. It reads the state to its end in both cases, because only
-    /// that shows that serde has saved it.
+    /// Prints the selected part of a state, or returns why there is none.
     pub(super) fn print(
         &self,
-        state: &mut dyn Iterator<Item = io::Result<Vec<u8>>>,
+        state: Pieces<'_>,
         entity: Option<EntityName<'_>>,
         json: &mut JsonWriter<'_>,
     ) -> Result<Option<Miss>> {
+        self.read(state, json, &mut |input, token, json| {
+            match token {
+                token if !self.as_lines => print_line(input, token, entity, json)?,
+                Token::Map(entries) => (0..entries).try_for_each(|_| print_record(input, None, entity, json))?,
+                Token::List(items) => (0..items).try_for_each(|at| print_record(input, Some(at), entity, json))?,
+                _ => return input.enter(token).map(|_| false),
+            }
+            Ok(true)
+        })
+    }
+
+    /// Like [`print`](Self::print), but only adds the parts of the selected value to `sizes`.
+    pub(super) fn measure(
+        &self,
+        state: Pieces<'_>,
+        entity_type: Option<&str>,
+        json: &mut JsonWriter<'_>,
+        sizes: &mut Sizes,
+    ) -> Result<Option<Miss>> {
+        self.read(state, json, &mut |input, token, json| {
+            sizes.add_parts(input, token, entity_type, json).map(|()| true)
+        })
+    }
+
+    /// Reads the state to its end in any case, because only that shows that serde has saved it.
+    fn read(&self, state: Pieces<'_>, json: &mut JsonWriter<'_>, use_value: UseValue<'_>) -> Result<Option<Miss>> {
         let mut input = Input::open(state)?;
         let mut values_after = 0;
-        let miss = self.print_value(&mut input, &mut values_after, entity, json)?;
+        let miss = self.read_value(&mut input, &mut values_after, json, use_value)?;
         input.skip_values(values_after)?;
         input.expect_end()?;
         Ok(miss)
     }
 
     /// Adds the number of values that it leaves unread to `values_after`.
-    fn print_value(
+    fn read_value(
         &self,
         input: &mut Input<'_>,
         values_after: &mut u64,
-        entity: Option<EntityName<'_>>,
         json: &mut JsonWriter<'_>,
+        use_value: UseValue<'_>,
     ) -> Result<Option<Miss>> {
         for (steps, step) in self.path.steps.iter().enumerate() {
             let found = input.token()?;
@@ -95,16 +126,9 @@ impl Selection {
             };
             *values_after += left;
         }
-        match input.token()? {
-            token if !self.as_lines => print_line(input, token, entity, json)?,
-            Token::Map(entries) => (0..entries).try_for_each(|_| print_record(input, None, entity, json))?,
-            Token::List(items) => (0..items).try_for_each(|at| print_record(input, Some(at), entity, json))?,
-            found => {
-                input.enter(found)?;
-                return Ok(Some(Miss { steps: self.path.steps.len(), found, keys: Vec::new() }));
-            }
-        }
-        Ok(None)
+        let found = input.token()?;
+        let is_used = use_value(input, found, json)?;
+        Ok((!is_used).then(|| Miss { steps: self.path.steps.len(), found, keys: Vec::new() }))
     }
 }
 

@@ -61,7 +61,7 @@ pub struct Job<M> {
     pub key: String,
     /// What its handler has passed to `start`.
     pub message: M,
-    /// Names the delay before the next attempt: `Err(job.retry.after(delay))`. With [`all_after`](RetryTime::all_after), the
+    /// Says why this attempt fails, as in `Err(job.retry.because(error))`, and names the delay before the next one. With [`all_after`](RetryTime::all_after), the
     /// worker's other jobs on this host wait too.
     pub retry: RetryTime,
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use raft_actor::internal::{TestComparison, compare_each_command};
+use raft_actor::internal::clock::SkippedTime;
+use raft_actor::internal::{TestComparison, advance, compare_each_command, skip_time_with};
 use raft_actor::transport::LocalNetwork;
 use raft_actor::{NodeId, RaftHost, Settings};
 use tempfile::TempDir;
@@ -28,6 +29,7 @@ pub struct LocalEntityCluster<T: EntityTypes> {
     network: LocalNetwork,
     data: TempDir,
     comparison: Option<TestComparison>,
+    skipped: SkippedTime,
 }
 
 impl<T: EntityTypes> LocalEntityCluster<T> {
@@ -52,7 +54,8 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
         let comparison = TestComparison::new(time_max);
         let data = tempfile::tempdir()?;
         let network = LocalNetwork::default();
-        let mut cluster = Self { hosts: BTreeMap::new(), founders: hosts, options, network, data, comparison };
+        let skipped = SkippedTime::default();
+        let mut cluster = Self { hosts: BTreeMap::new(), founders: hosts, options, network, data, comparison, skipped };
         for id in 1..=hosts {
             cluster.restart(id).await?;
         }
@@ -126,6 +129,7 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
             .settings(Settings { election_timeout_ms_min: 300, heartbeat_ms: 50, ..Settings::default() })
             .peers((1..=self.founders).map(|peer| (peer, format!("local:{peer}"))))
             .found_if_empty();
+        let builder = skip_time_with(builder, &self.skipped);
         let builder = if id.get() > self.founders { builder.join() } else { builder };
         let builder = match &self.comparison {
             Some(comparison) => compare_each_command(builder, comparison.commands()),
@@ -141,6 +145,19 @@ impl<T: EntityTypes> LocalEntityCluster<T> {
     /// If a shard has no leader, or messages still travel after a minute.
     pub async fn wait_until_delivered(&self) -> Result<(), AdminError> {
         self.any_member().wait_until_delivered().await
+    }
+
+    /// Lets the log time and the date of all shards jump ahead, as [`LocalCluster::advance`](raft_actor::LocalCluster::advance) does. The
+    /// messages that timers send may [still travel](Self::wait_until_delivered) afterwards.
+    ///
+    /// # Panics
+    /// If a shard has no leader for a minute.
+    pub async fn advance(&self, time: Duration) {
+        let admin = self.any_member();
+        let members = Vec::from_iter(self.hosts.values().flat_map(|host| host.admin().host().admins()));
+        let groups = admin.shards().into_iter().map(|shard| shard.group).chain([admin.directory().group()]);
+        let members_of = |group| members.iter().filter(|member| member.group() == group).cloned().collect();
+        advance(&self.skipped, &Vec::from_iter(groups.map(members_of)), time).await;
     }
 
     fn finish_comparison(&self) {

@@ -11,6 +11,7 @@ mod job_results;
 pub(crate) mod jobs;
 pub(crate) mod local_cluster;
 pub(crate) mod mirror;
+pub(crate) mod named_queries;
 pub(crate) mod scan;
 mod shard_part;
 #[cfg(feature = "actix-web")]

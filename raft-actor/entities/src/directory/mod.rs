@@ -261,7 +261,7 @@ impl StateMachine for DirectoryMachine {
 
     /// The last revision that changes how shards behave. An existing cluster rises to it.
     fn first_revision() -> Option<u32> {
-        Some(raft_actor::revision::HISTORIES)
+        Some(raft_actor::revision::ORDERING_KEYS)
     }
 
     fn query(&self, (): ()) -> Directory {

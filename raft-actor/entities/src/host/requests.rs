@@ -82,6 +82,7 @@ async fn answer(router: &Router, exporter: &ReplicaExporter, request: Bytes, tim
             let member = exporter.host.admins().into_iter().find(|member| member.group() == group);
             Ok(encode(if let Some(member) = member { member.log_time().await.ok() } else { None }))
         }
+        HostRequest::JobFailures(ids) => Ok(encode(router.host.workers().failures_of(&ids))),
         HostRequest::Salvage(request) => Ok(encode(Box::pin(exporter.answer(router, request)).await)),
     }
 }

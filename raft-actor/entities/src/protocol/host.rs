@@ -183,6 +183,8 @@ pub(crate) enum HostRequest {
         host: NodeId,
         are_dropped: bool,
     },
+    /// Returns why the jobs with these ids have failed at the host's workers.
+    JobFailures(Vec<String>),
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

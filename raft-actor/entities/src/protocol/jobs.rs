@@ -44,6 +44,9 @@ pub struct FailingJob {
     pub key: String,
     /// The number of its attempts.
     pub attempts: u32,
+    /// [Why](raft_actor::collections::RetryTime::because) its last attempt has failed, if the leader of its shard knows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// Identifies a job. No other job has it, also after a restore, or in another cluster. As a text, it suits a provider as an idempotency key.

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use raft_actor::extension::{Backlog, Declaration};
-use raft_actor::internal::{CollectionsWithin, remote};
+use raft_actor::internal::{CollectionsWithin, NamedQueries, remote};
 use raft_actor::{LogIndex, QueryContext, StateMachine};
 
 use super::keys::Keys;
@@ -75,6 +75,8 @@ pub trait AnyTable: Any + Send + Sync {
     fn version(&self) -> u32;
     /// Returns what the attributes of the type say.
     fn declaration(&self) -> Declaration;
+    /// Returns the queries of the type, for an operator.
+    fn named_queries(&self) -> NamedQueries;
     /// Lets serde write the digest of each entity that has one, in place of the entity. That is for a clone which is only hashed.
     fn use_digests(&mut self);
     /// Returns the keys with their positions.

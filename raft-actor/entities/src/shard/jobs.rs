@@ -308,6 +308,7 @@ impl Jobs {
 
     pub(super) fn report(&self, shard: u32, time: Duration) -> Vec<JobReport> {
         let describe = |Delivery::<&DueJob> { attempt, message: job, .. }| FailingJob {
+            reason: None,
             id: job.id(shard).to_string(),
             entity_type: job.entity_type.to_string(),
             key: format!("{:.200}", job.key),

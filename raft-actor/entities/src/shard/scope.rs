@@ -1,17 +1,18 @@
 //! What a running handler or query knows of its entity, and what a handler has asked for.
 
-use std::any::TypeId;
+use std::any::{Any, TypeId};
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use raft_actor::ApplyContext;
+use raft_actor::internal::{Requests, RequestsMark};
 
 use crate::protocol::{Key, KeyHash};
 
 const OUTSIDE: &str = "only an entity can call this method of its context. In a unit test, pass ApplyContext::for_test(..).for_entity(key)";
 
 /// The entity whose handler runs, and what the handler has asked for. The shard carries that out afterwards.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct HandlerScope {
     /// The entity types of the shard. A unit test has none.
     pub(crate) types: Option<TypeId>,
@@ -41,11 +42,26 @@ impl HandlerScope {
     }
 
     pub(crate) fn borrowed_from<'a>(ctx: &'a ApplyContext<'_>) -> &'a Self {
-        ctx.nesting.extension.as_ref().and_then(|scope| scope.downcast_ref()).expect(OUTSIDE)
+        ctx.nesting.extension.as_deref().and_then(|scope| <dyn Any>::downcast_ref(scope)).expect(OUTSIDE)
     }
 
     pub(crate) fn of<'a>(ctx: &'a mut ApplyContext<'_>) -> &'a mut Self {
-        ctx.nesting.extension.as_mut().and_then(|scope| scope.downcast_mut()).expect(OUTSIDE)
+        ctx.nesting.extension.as_deref_mut().and_then(|scope| <dyn Any>::downcast_mut(scope)).expect(OUTSIDE)
+    }
+}
+
+impl Requests for HandlerScope {
+    fn mark(&mut self) -> RequestsMark {
+        let sent = self.sent().len() as u64;
+        [sent, self.started.len() as u64, self.published.len() as u64, self.deletes.into(), self.last_job]
+    }
+
+    fn rewind(&mut self, [sent, started, published, deletes, last_job]: RequestsMark) {
+        self.sent().truncate(sent as usize);
+        self.started.truncate(started as usize);
+        self.published.truncate(published as usize);
+        self.deletes = deletes == 1;
+        self.last_job = last_job;
     }
 }
 

@@ -147,6 +147,10 @@ impl<E: Entity> AnyTable for Table<E> {
         declared
     }
 
+    fn named_queries(&self) -> raft_actor::internal::NamedQueries {
+        raft_actor::internal::NamedQueries::of::<E>()
+    }
+
     fn use_digests(&mut self) {
         self.uses_digests = true;
     }

@@ -11,6 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raft_actor::internal::Requests;
 use raft_actor::{ApplyContext, QueryContext};
 
 use super::any_table::{AnyTable, Place, SharedEntity, place_of, table_number};
@@ -56,7 +57,7 @@ pub struct Turn<'a, 'b> {
     after: QueryContext,
     handled: u64,
     /// The [`HandlerScope`] of the last handler, which the next one uses again.
-    scope: Option<Box<dyn Any + Send + Sync>>,
+    scope: Option<Box<dyn Requests>>,
     /// Is set from the success of a handler until [`update_spare`](Self::update_spare).
     lagging_spare: Option<Box<LaggingSpare>>,
     has_sent: bool,

@@ -154,6 +154,36 @@ fn mistake_in_a_handler() {
 }
 
 #[test]
+fn mistake_in_an_atomic_handler() {
+    let cases = [
+        ("#[handler(atomic)] fn put(&mut self) -> Option<u8> { None }", "returns a `Result` can be atomic"),
+        ("#[handler(atomic)] fn get(&self) -> Result<u8, u8> { Ok(1) }", "a query changes nothing"),
+        (
+            "#[handler(atomic)] fn put(&mut self, ctx: &ApplyContext<'_>) -> Result<u8, u8> { Ok(1) }",
+            "Write `&mut ApplyContext<'_>`",
+        ),
+    ];
+    check(PROGRAM, "// METHOD", &[Setting::Alone], &cases);
+}
+
+#[test]
+fn mistake_in_an_index() {
+    let program = PROGRAM.replace("// ITEM", "#[derive(Clone)] struct Row(String);\n// ITEM");
+    let cases = [
+        ("#[indexes] impl Row {}", "write `#[indexes(key = KEY)]`"),
+        ("#[indexes(key = u8)] impl Row { fn by_name(&self) -> &str { &self.0 } }", "an index owns its keys"),
+        ("#[indexes(key = u8)] impl Row { fn clear(&mut self) {} }", "Move a helper to another `impl`"),
+        ("#[indexes(key = u8)] impl Row { fn by_price(&self) -> f64 { 1.0 } }", "use no float"),
+        (
+            "#[indexes(key = u8)] impl Row { #[index(unique)] fn by_code(&self) -> Option<u8> { None } }",
+            "Write `#[index(unique, each)]`",
+        ),
+        ("#[derive(Default)] struct Rows(Table<u8, Row>);", "write `#[indexes(key = u8)]`"),
+    ];
+    check(&program, "// ITEM", &[Setting::Alone], &cases);
+}
+
+#[test]
 fn key_in_a_plain_actor_with_either_prelude() {
     let case = (
         "fn end(&mut self, ctx: &mut ApplyContext<'_>) { println!(\"{}\", ctx.key()); ctx.delete() }",

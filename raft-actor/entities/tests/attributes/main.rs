@@ -1,6 +1,7 @@
 //! Actors and entities that are written with `#[replicated]`, `#[handlers]` and `#[sharded]`.
 #![allow(clippy::disallowed_methods, reason = "these hosts run in real time")]
 
+mod atomic;
 mod compile_errors;
 mod hidden_collections;
 mod local_names;

@@ -19,6 +19,7 @@ use crate::node_context::RunningNode;
 use crate::server::Server;
 use crate::service::{Launch, NodePlace, OwnRoute, Service, StartFuture};
 
+mod ask;
 mod backup;
 mod health;
 mod hosts;
@@ -129,6 +130,10 @@ impl Service for EntityService {
 
     fn metrics(&self, http: HttpRequest) -> LocalBoxFuture<'static, Result<(Metrics, bool)>> {
         Box::pin(overview::metrics(http))
+    }
+
+    fn ask(&self, http: HttpRequest, body: Payload) -> Answer {
+        Box::pin(ask::ask(http, body))
     }
 
     fn jobs(&self, http: HttpRequest, body: Payload) -> Answer {

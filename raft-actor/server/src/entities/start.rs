@@ -56,6 +56,7 @@ pub(super) async fn launch<T: EntityTypes>(
     let admin = host.admin().clone();
     let node = StartedNode::new(admin.directory(), host, |host, data| {
         data.insert(host.entities().clone());
+        data.insert(raft_actor_entities::EntityQueries::of(host.entities()));
         data.insert(host.admin().clone());
         data.insert(host.admin().host().clone());
     });

@@ -29,6 +29,34 @@ pub struct InitAnswer {
     pub node_id: NodeId,
 }
 
+/// The body of `POST /raft/ask`.
+#[derive(Debug, Default, Deserialize)]
+#[cfg_attr(feature = "operator-client", derive(Serialize))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AskRequest {
+    /// The name of the query.
+    pub handler: String,
+    /// Its arguments, by the names of its parameters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arguments: Option<serde_json::Value>,
+    /// The type of the entity that is asked, unless the program has only one.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub entity_type: Option<String>,
+    /// The key of that entity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
+/// The answer of `POST /raft/ask`.
+#[derive(Debug, Deserialize)]
+#[non_exhaustive]
+pub struct AskAnswer {
+    /// What the query has returned. It must be there, even if it is `null`.
+    #[serde(deserialize_with = "Deserialize::deserialize")]
+    pub answer: serde_json::Value,
+}
+
 /// The answer of `/raft/log-level`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "operator-client", derive(Deserialize))]

@@ -1,5 +1,5 @@
 //! `GET /raft/metrics`: the metrics that `raft-actor` provides for every node, those of the HTTP
-//! port, and the number of log lines that this program has dropped.
+//! port, the memory of the process, and the number of log lines that this program has dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,7 +22,17 @@ pub(super) async fn metrics(service: &dyn Service, http: HttpRequest) -> actix_w
     Ok(if is_of_node { with_those_of_server(&http, metrics) } else { metrics }.respond_to(&http))
 }
 
+/// Returns the memory that this process occupies. Only Linux has this file.
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.split_whitespace().next()?;
+    Some(kib.parse::<u64>().ok()? << 10)
+}
+
 fn with_those_of_server(http: &HttpRequest, mut metrics: Metrics) -> Metrics {
+    if let Some(bytes) = resident_bytes() {
+        metrics.gauge("raft_process_resident_bytes", "The memory that the node's process occupies.", bytes);
+    }
     if let Some(log) = http.app_data::<Option<LineSender>>().and_then(Option::as_ref) {
         metrics.counter(
             "raft_stderr_lines_dropped_total",

@@ -76,6 +76,7 @@ fn add_operator_routes(config: &mut web::ServiceConfig, service: &'static dyn Se
         add_route(config, route.path(), route.methods(), Rc::new(answer));
     }
     add_route(config, "/raft/jobs", Methods::GetAndPost, Rc::new(|http, body| service.jobs(http, body)));
+    add_route(config, "/raft/ask", Methods::Post, Rc::new(|http, body| service.ask(http, body)));
     let mut add = |path, methods, answer: fn(HttpRequest, web::Payload) -> Answer| {
         add_route(config, path, methods, Rc::new(answer))
     };

@@ -337,6 +337,8 @@ situations! {
     release_with_panic_in_timer,
     /// A nested actor was told of sales before and after a switch.
     release_with_nested_actor,
+    /// An atomic handler has failed, in a run with a switch.
+    release_with_undone_error,
     /// One stream of a feed has delivered events from before and after a switch.
     release_with_feed,
     /// A waiting read has begun before a switch, and was woken after it.

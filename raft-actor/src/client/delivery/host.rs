@@ -13,7 +13,9 @@ use futures_core::future::BoxFuture;
 use futures_util::future::{join, select};
 use tokio::sync::{Notify, oneshot};
 
+use super::failures::RecentFailures;
 use crate::clock::Clock;
+use crate::envelope::JobFailure;
 
 /// How long a stop waits for the reports of the attempts that it has cancelled.
 const RELEASE_TIME_MAX: Duration = Duration::from_secs(1);
@@ -73,6 +75,7 @@ pub struct Workers {
     grace: Duration,
     state: Mutex<State>,
     has_changed: Notify,
+    pub(super) failures: RecentFailures,
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +119,11 @@ impl Workers {
     /// Returns the host's [`stop_grace`](crate::HostBuilder::stop_grace).
     pub fn grace(&self) -> Duration {
         self.grace
+    }
+
+    /// Returns why the jobs with these ids have last failed here, as far as that is known.
+    pub fn failures_of(&self, ids: &[String]) -> Vec<JobFailure> {
+        self.failures.of(ids)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -37,6 +37,7 @@ pub(super) const WAIT_LIMITS: (Duration, Duration) = (Duration::from_millis(100)
 #[must_use]
 pub struct DeliveryOptions {
     pub(super) concurrency: usize,
+    pub(super) keyed_concurrency: usize,
     pub(super) total: Option<Arc<AssertUnwindSafe<Semaphore>>>,
     pub(super) pause: Arc<Pause>,
     pub(super) claim_for: Duration,
@@ -48,6 +49,7 @@ impl Default for DeliveryOptions {
     fn default() -> Self {
         Self {
             concurrency: 1,
+            keyed_concurrency: 64,
             total: None,
             pause: Arc::default(),
             renews_up_to: Duration::from_secs(600),
@@ -64,8 +66,16 @@ impl DeliveryOptions {
         Self { concurrency: messages.clamp(1, 1024), ..self }
     }
 
+    /// Sets how many messages with [ordering keys](crate::collections::Outbox::push_keyed) the worker may have in addition to its
+    /// [`concurrency`](Self::concurrency), up to 65 536. So this many keys can hang before another one waits. Default: 64.
+    ///
+    /// A message without a key holds a place of the `concurrency`. While all of those are held, the worker takes no message at all.
+    pub fn keyed_concurrency(self, messages: usize) -> Self {
+        Self { keyed_concurrency: messages.min(65_536), ..self }
+    }
+
     /// Sets how many attempts run at a time in all shards of this host together, and in all other deliveries with clones of these options.
-    /// A message is claimed only when it may begin, so waiting uses up no claim. [`concurrency`](Self::concurrency) holds too, and overdue
+    /// A message is claimed only when it may begin, so waiting uses up no claim. The limits of each delivery hold too, and overdue
     /// attempts do not count. Neither does a job whose result waits for its shard. Default: no limit.
     ///
     /// Use this limit instead of a semaphore in your worker, in which a message would wait while its claim runs out.

@@ -29,7 +29,10 @@ pub struct Delivery<M> {
     /// A pending message also keeps its id and its origin through upgrades and recoveries.
     #[serde(default, skip_serializing_if = "is_default")]
     pub origin: u64,
-    /// Names the delay before the next attempt: `Err(delivery.retry.after(delay))`.
+    /// The key of a message from [`push_keyed`](super::Outbox::push_keyed).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ordering_key: Option<Arc<str>>,
+    /// Says why this attempt fails, and when to try again: `Err(delivery.retry.because(error))`, `Err(delivery.retry.after(delay))`.
     #[serde(skip)]
     pub retry: RetryTime,
     /// The name of the outbox, once the message is on its way to a worker.
@@ -47,8 +50,9 @@ pub(crate) enum OutboxName {
 /// Compares only what the outbox stores.
 impl<M: PartialEq> PartialEq for Delivery<M> {
     fn eq(&self, other: &Self) -> bool {
-        let Self { id, attempt, message, origin, retry: _, outbox: _ } = self;
-        *id == other.id && *attempt == other.attempt && *message == other.message && *origin == other.origin
+        let Self { id, attempt, message, origin, ordering_key, retry: _, outbox: _ } = self;
+        (id, attempt, origin, ordering_key) == (&other.id, &other.attempt, &other.origin, &other.ordering_key)
+            && *message == other.message
     }
 }
 
@@ -82,7 +86,8 @@ impl<M> Delivery<M> {
 
     pub(crate) fn without_message(&self) -> Delivery<()> {
         let Self { id, attempt, origin, .. } = *self;
-        Delivery { id, attempt, origin, message: (), retry: self.retry.clone(), outbox: None }
+        let ordering_key = self.ordering_key.clone();
+        Delivery { id, attempt, origin, ordering_key, message: (), retry: self.retry.clone(), outbox: None }
     }
 }
 
@@ -97,17 +102,33 @@ impl Delivery<()> {
     }
 }
 
-/// Lets an attempt name the delay before the next one, such as a provider's `Retry-After`.
+/// Lets an attempt say why it fails, and name the delay before the next one, such as a provider's `Retry-After`.
 #[derive(Debug, Clone, Default)]
-pub struct RetryTime(Arc<Mutex<NamedDelays>>);
+pub struct RetryTime(Arc<Mutex<RetryDetails>>);
 
 #[derive(Debug, Default)]
-struct NamedDelays {
+struct RetryDetails {
     of_message: Option<Duration>,
     of_worker: Option<Duration>,
+    reason: Option<String>,
 }
 
 impl RetryTime {
+    /// Returns the error of this attempt, and keeps its reason for `raftctl jobs`: `send(mail).await.map_err(|error| job.retry.because(error))?`.
+    ///
+    /// Only the worker's node keeps the reason, in memory: its first 300 characters, for the last 1 024 jobs that have failed there. An
+    /// administrator can read it, so leave secrets out. A `RemoteClient` has no node, so it only logs the reason, at the level debug.
+    #[must_use = "return it as the error of the attempt"]
+    pub fn because(&self, reason: impl std::fmt::Display) -> Retry {
+        // The alternative form of some errors includes their causes.
+        self.lock().reason = Some(format!("{reason:#}"));
+        Retry
+    }
+
+    pub(crate) fn take_reason(&self) -> Option<String> {
+        self.lock().reason.take()
+    }
+
     /// Returns the error after which the next attempt waits for this much log time, and for up to an eighth more. The worker goes on
     /// with other messages meanwhile.
     #[must_use = "return it as the error of the attempt"]
@@ -144,7 +165,7 @@ impl RetryTime {
         self.lock().of_worker
     }
 
-    fn lock(&self) -> MutexGuard<'_, NamedDelays> {
+    fn lock(&self) -> MutexGuard<'_, RetryDetails> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -158,7 +179,7 @@ impl PartialEq for RetryTime {
 
 impl Eq for RetryTime {}
 
-/// A worker's answer to a [`Delivery`] that has failed. The message is delivered again after a delay.
+/// A worker's answer to a [`Delivery`] that has failed. The message is delivered again after a delay. [`RetryTime::because`] makes it of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retry;
 

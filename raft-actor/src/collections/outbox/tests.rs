@@ -152,3 +152,57 @@ fn steps_and_statuses_are_read_across_builds() {
     let status: OutboxStatus = serde_json::from_str(r#"{"pushed":1,"pending":1,"ready":1}"#).unwrap();
     assert_eq!(status, outbox_of(1).status());
 }
+
+/// Returns an outbox with one message for each of these keys. Its ids are 1, 2, 3 and so on.
+fn keyed_outbox(keys: &[&str]) -> Outbox<u64> {
+    let mut outbox = Outbox::default();
+    for (id, key) in (1..).zip(keys) {
+        assert_eq!(outbox.push_keyed(key, id, &at(0)), Ok(id));
+    }
+    outbox
+}
+
+#[test]
+fn message_waits_for_the_earlier_ones_of_its_key() {
+    let mut outbox = keyed_outbox(&["a", "a", "b", "a", "b"]);
+    assert_eq!([None; 3].map(|report| step(&mut outbox, report, 0)), [Some((1, 1)), Some((3, 1)), None]);
+    assert_eq!(step(&mut outbox, Some((1, 1, Some(20))), 0), None, "a failure frees no key");
+    assert_eq!(step(&mut outbox, Some((3, 1, None)), 0), Some((5, 1)));
+    assert_eq!(step(&mut outbox, Some((5, 1, None)), 30), Some((1, 2)));
+    assert_eq!(step(&mut outbox, Some((1, 2, None)), 30), Some((2, 1)));
+    assert_eq!(step(&mut outbox, Some((1, 1, None)), 30), None, "a second success of one message frees nothing");
+}
+
+#[test]
+fn dropped_message_frees_its_key_only_if_it_was_the_first() {
+    let mut outbox = keyed_outbox(&["a", "a", "a"]);
+    assert_eq!(step(&mut outbox, None, 0), Some((1, 1)));
+    let dropped = outbox.step_by_rules(OutboxStep::drop_message(2), true, &at(0));
+    assert_eq!(dropped.and_then(|dropped| dropped.ordering_key).as_deref(), Some("a"));
+    assert_eq!(step(&mut outbox, None, 0), None);
+    outbox.step_by_rules(OutboxStep::drop_message(1), true, &at(0));
+    assert_eq!(step(&mut outbox, None, 0), Some((3, 1)));
+}
+
+#[test]
+fn full_key_refuses_only_its_own_messages() {
+    let mut outbox = keyed_outbox(&["a", "a"]);
+    outbox.set_capacity_per_key(2);
+    assert_eq!(outbox.push_keyed("a", 3, &at(0)), Err(PushError::KeyFull { capacity: 2 }));
+    assert_eq!((outbox.push_keyed("b", 3, &at(0)), outbox.push(4, &at(0))), (Ok(3), Ok(4)));
+}
+
+#[test]
+fn keys_are_stored_only_while_they_are_used() {
+    let mut outbox = keyed_outbox(&["a", "a"]);
+    let keys = b"\xa4keys\x83\xa8capacity\xc0\xa4keys\x82\x01\xa1a\x02\xa1a\xa6queues\x81\xa1a\x92\x01\x02";
+    let stored = encode_to_bytes(&outbox).unwrap();
+    assert!(stored.ends_with(keys), "{stored:?}");
+    let mut plain = outbox_of(2);
+    for outbox in [&mut outbox, &mut plain] {
+        for report in [None, Some((1, 1, None)), Some((2, 1, None))] {
+            step(outbox, report, 0);
+        }
+    }
+    assert_eq!(encode_to_bytes(&outbox).unwrap(), encode_to_bytes(&plain).unwrap());
+}

@@ -21,10 +21,6 @@ pub struct Keys<'a, K, V>(pub(super) ordmap::Iter<'a, K, V, DefaultSharedPtr>);
 #[must_use = "an iterator does nothing until it is used"]
 pub struct Values<'a, K, V>(pub(super) ordmap::Iter<'a, K, V, DefaultSharedPtr>);
 
-/// Some entries of a map; see [`StateMap::range`].
-#[must_use = "an iterator does nothing until it is used"]
-pub struct Range<'a, K, V>(pub(super) ordmap::RangedIter<'a, K, V, DefaultSharedPtr>);
-
 /// The entries of a map that was given up. It clones those that another map shares.
 #[must_use = "an iterator does nothing until it is used"]
 pub struct IntoIter<K, V>(ordmap::ConsumingIter<K, V, DefaultSharedPtr>);
@@ -88,9 +84,8 @@ macro_rules! clone_without_bounds {
 pass_on!(Iter<'a, K, V> => (&'a K, &'a V), identity, sorted);
 pass_on!(Keys<'a, K, V> => &'a K, |(key, _)| key, sorted);
 pass_on!(Values<'a, K, V> => &'a V, |(_, value)| value);
-pass_on!(Range<'a, K, V> => (&'a K, &'a V), identity, sorted);
 pass_on!(IntoIter<K: Clone, V: Clone> => (K, V), identity, sorted);
-clone_without_bounds!(Iter, Keys, Values, Range);
+clone_without_bounds!(Iter, Keys, Values);
 
 impl<K, V> ExactSizeIterator for Iter<'_, K, V> {}
 impl<K, V> ExactSizeIterator for Keys<'_, K, V> {}

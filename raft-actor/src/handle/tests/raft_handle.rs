@@ -112,6 +112,8 @@ fn parts() -> HandleFixture {
         transport_metrics: None,
         conflicts: Arc::new(crate::host::ClusterConflicts::new(crate::clock::Clock::start())),
         latencies: GroupLatencies::default(),
+        handler_times: crate::state_machine::handler_times::HandlerTimes::new(crate::clock::Clock::start()),
+        snapshot_bytes: Box::new(|| 0),
         waiting_for: Box::new(|| None),
         joining: Box::new(Vec::new),
         descriptions: Box::new(BTreeMap::new),

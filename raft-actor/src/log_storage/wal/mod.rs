@@ -120,6 +120,8 @@ pub struct Wal {
     buffer: Vec<u8>,
     /// Number of bytes written since the last record that lists the hard states of all groups.
     unrestated_bytes: u64,
+    /// Whether a batch was appended since the log was opened.
+    has_appended: bool,
     /// Whether the last batch was written but not synced.
     is_unsynced: bool,
     /// Whether the last batch contains no data. Otherwise a barrier has to follow: a record that shows that the batches
@@ -200,6 +202,7 @@ impl Wal {
             spare,
             buffer: Vec::new(),
             unrestated_bytes,
+            has_appended: false,
             is_unsynced: false,
             is_settled,
             is_moving: false,
@@ -253,6 +256,7 @@ impl Wal {
             return Ok(Some(no_room));
         }
         self.unrestated_bytes += self.buffer.len() as u64;
+        self.has_appended = true;
         self.is_unsynced = true;
         self.is_settled = false;
         add_batch_to_index(&mut self.shared.index(), &self.active.segment, start, &self.buffer)
@@ -476,8 +480,9 @@ impl LogStorage for Wal {
         self.run_and_stop_on_failure(|wal| {
             wal.sync_batch()?;
             // Write the hard states again, unless nothing but a barrier record, which has no data, was written since
-            // the last time.
-            if wal.unrestated_bytes > record::record_bytes(0) {
+            // the last time. A start that is refused leaves a cleanly closed log as it has found it.
+            let is_as_found = !wal.has_appended && wal.is_settled;
+            if !is_as_found && wal.unrestated_bytes > record::record_bytes(0) {
                 let hard_states = wal.hard_states();
                 wal.rewrite_hard_states(&hard_states)?;
             }

@@ -12,7 +12,7 @@ use super::permit::MovePermit;
 use super::reports::LeaderNews;
 use super::unverified::{self, loaded_end};
 use super::{BuildSetup, Builds};
-use crate::builds::{Duty, Group, LoadOutcome, Report, StandbyProgress, Trial, needed_snapshot};
+use crate::builds::{Duty, Group, Report, StandbyProgress, Trial, needed_snapshot};
 use crate::handle::{StopReason, TakeSnapshotError};
 use crate::node::apply::ApplyProgress;
 use crate::node::context::{Order, PartContext};
@@ -22,7 +22,7 @@ use crate::node::snapshot_fetch::Offer;
 /// A trial that was too slow is repeated, because a busy moment may have caused that. The first rest is as long as the trial. Each
 /// further one is twice as long, up to this many times the trial's duration.
 const RESTS_PER_TRIAL_MAX: u32 = 20;
-/// A trial that waits for jobs is repeated too. The rests count as if it took at least this long.
+/// A trial that waits for jobs or for corrected rows is repeated too. The rests count as if it took at least this long.
 const JOBS_TRIAL_TIME_MIN: Duration = Duration::from_millis(250);
 /// How long a member waits after a snapshot that has failed.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -239,8 +239,8 @@ impl Fetching {
             // No further copy could be loaded, so a restart asks for none either.
             _ if progress.failure_of_database().is_some() => false,
             (_, None) => true,
-            // The jobs may have ended since, but only if the log has grown.
-            (Trial::Failed(_), Some((took, ended))) if matches!(progress.load, LoadOutcome::ChangesKeys(_)) => {
+            // The jobs may have ended since, or the rows were corrected, but only if the log has grown.
+            (Trial::Failed(_), Some((took, ended))) if progress.may_pass_later() => {
                 cx.raft.commit() > own && cx.now >= ended.after(took.max(JOBS_TRIAL_TIME_MIN) * self.rests)
             }
             (Trial::TooSlow(_), Some((took, ended))) => cx.now >= ended.after(took * self.rests),

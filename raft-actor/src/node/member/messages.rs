@@ -253,6 +253,8 @@ impl Member {
                 self.parts.clock_check().on_answer(cx, from, id, unix_ms);
                 self.parts.clock_poll().on_answer(cx, from, id, unix_ms);
             }
+            Carried::AsksJobFailures { id, jobs } => self.parts.job_failures().on_question(cx, from, id, &jobs),
+            Carried::JobFailures { id, failures } => self.parts.job_failures().on_answer(from, id, failures),
             Carried::AsksLostFile { id } => self.parts.lost_files().on_question(cx, from, id),
             Carried::LostFile { id, loss } => self.parts.lost_files().on_answer(from, id, loss),
             Carried::HasWaiters => self.commit_notices.record_follower_waiters(cx, from),
@@ -422,6 +424,15 @@ impl Member {
             DirectRequest::AnnounceStop => {
                 successors::announce_stop(cx);
                 self.change_condition().stop.announce();
+            }
+            DirectRequest::JobFailures(jobs, timeout, answer) => {
+                self.parts.job_failures().ask(cx, jobs, timeout, answer)
+            }
+            DirectRequest::FollowSkippedTime(answer) => {
+                let is_recorded = cx.is_leader() && self.log_time.record_skips();
+                let has_fired = self.parts.machine_alarm().has_caught_up(cx, &self.log_time);
+                // The caller may have given up.
+                let _ = answer.send(is_recorded && has_fired);
             }
             DirectRequest::LogTime(answer) => drop(answer.send(self.log_time.present_time(cx.raft, cx.now))),
         }

@@ -133,8 +133,10 @@ impl Dates {
         if !cx.service().applies_entries() {
             return None;
         }
+        // A test may skip time between the two readings. A later date with an earlier log time would count that twice.
+        let date = self.leaders_date(cx);
         let time_ms = millis(log_time.leader_time(cx.now)?);
-        let (unix_ms, sets_back) = match self.leaders_date(cx) {
+        let (unix_ms, sets_back) = match date {
             LeadersDate::Runs(unix_ms) => (unix_ms, self.sets_back_to(cx, unix_ms)),
             LeadersDate::StandsStill { first_ms } if !self.has_date() => (first_ms, false),
             LeadersDate::StandsStill { .. } => (STOPPED_MS, false),

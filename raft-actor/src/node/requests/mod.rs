@@ -19,6 +19,7 @@ mod early_keys;
 pub(super) mod failing_handlers;
 pub(super) mod forwarding;
 pub(super) mod incoming;
+pub(super) mod job_failures;
 pub(super) mod leader_only;
 pub(super) mod leader_request;
 pub(super) mod local_reads;

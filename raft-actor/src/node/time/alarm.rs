@@ -246,6 +246,14 @@ impl MachineAlarm {
         self.not_before = now.after(RETRY_FAILED_AFTER);
     }
 
+    /// Returns whether this leader has applied all alarms that are due, except for those that it has put off.
+    pub(in crate::node) fn has_caught_up(&self, cx: &PartContext<'_>, log_time: &LogTime) -> bool {
+        let Some(time) = log_time.leader_time(cx.now) else { return false };
+        let is_due = self.awaited.deadline.is_some_and(|deadline| deadline <= time)
+            || self.awaited.date_ms.is_some_and(|date_ms| date_ms <= self.clock.unix_ms());
+        self.phase == Phase::Waiting && (!is_due || cx.now < self.not_before)
+    }
+
     pub(in crate::node) fn retry_at_once(&mut self) {
         self.not_before = Time::ZERO;
     }

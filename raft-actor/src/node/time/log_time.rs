@@ -7,7 +7,8 @@ use raft_actor_core::{
     ClockReading, Commands, Entries, LogClock, LogIndex, Message as RaftMessage, NodeId, Raft, SameTermRun, Time,
 };
 
-use crate::clock::millis;
+use crate::client::engine::DEFAULT_LIFETIME;
+use crate::clock::{SkippedTime, millis};
 use crate::envelope::Carried;
 use crate::node::MemberSetup;
 use crate::node::context::{Order, PartContext};
@@ -23,6 +24,7 @@ const RESOLUTION_MS: u64 = 10;
 #[derive(Debug)]
 pub(crate) struct LogTime {
     clock: LogClock,
+    skipped: Option<SkippedTime>,
     /// No command that the state machine was given has a higher index.
     last_command: LogIndex,
     /// The end of the last snapshot that the state machine has loaded.
@@ -37,7 +39,9 @@ pub(crate) struct LogTime {
     /// The deadline of the state machine's alarm, if something waits for the log time to pass.
     alarm_ms: Option<u64>,
     awaited_date_ms: Option<u64>,
-    /// Whether this leader has to record the time at once, because a member shuts down.
+    /// The time that a test had skipped when this member was last asked to [record](Self::record_skips) that.
+    recorded_skips: Duration,
+    /// Whether this leader has to record the time at once, because a member shuts down or a test has skipped time.
     is_record_requested: bool,
     /// The index of the entry that this follower waits for before it shuts down, and until when it waits.
     awaited_record: (LogIndex, Time),
@@ -46,9 +50,13 @@ pub(crate) struct LogTime {
 impl LogTime {
     /// `lifetime`: how long an unused session is remembered. `applied` and `time_ms`: the last entry that was applied
     /// before the start, and the log time there.
-    fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, now: Time) -> Self {
+    fn new(lifetime: Duration, applied: LogIndex, time_ms: u64, skipped: Option<SkippedTime>, now: Time) -> Self {
+        let now = skipped.as_ref().map_or(now, |skipped| now.after(skipped.get()));
+        // No client sees the time that a test skips, so its session has to outlast that.
+        let lifetime = if skipped.is_some() && lifetime == DEFAULT_LIFETIME { Duration::MAX } else { lifetime };
         Self {
             clock: LogClock::new(applied, Duration::from_millis(time_ms), now),
+            skipped,
             last_command: applied,
             loaded_through: applied,
             applied_time: Duration::from_millis(time_ms),
@@ -57,6 +65,7 @@ impl LogTime {
             lifetime_ms: u32::try_from(lifetime.as_millis()).unwrap_or(u32::MAX),
             alarm_ms: None,
             awaited_date_ms: None,
+            recorded_skips: Duration::ZERO,
             is_record_requested: false,
             awaited_record: (LogIndex::ZERO, Time::ZERO),
         }
@@ -64,12 +73,26 @@ impl LogTime {
 
     pub(crate) fn from_setup(setup: &MemberSetup) -> Self {
         let (time_ms, _) = setup.sessions.time_and_version();
-        Self::new(setup.session_lifetime, setup.raft.applied(), time_ms, setup.links.streams.clock.now())
+        let clock = &setup.links.streams.clock;
+        Self::new(setup.session_lifetime, setup.raft.applied(), time_ms, clock.skipped().cloned(), clock.now())
+    }
+
+    /// Returns the moment on the clock by which the log time runs.
+    #[inline]
+    fn with_skips(&self, now: Time) -> Time {
+        self.skipped.as_ref().map_or(now, |skipped| now.after(skipped.get()))
+    }
+
+    /// Returns whether this leader has put the time into the log since a test has last skipped some. If not, it does so next.
+    pub(in crate::node) fn record_skips(&mut self) -> bool {
+        let skipped = self.skipped.as_ref().map_or(Duration::ZERO, SkippedTime::get);
+        self.is_record_requested |= std::mem::replace(&mut self.recorded_skips, skipped) != skipped;
+        !self.is_record_requested
     }
 
     /// The group has another leader, or none. `noop`: the index of this member's no-op, if it is the new leader.
     pub(crate) fn leader_changed(&mut self, noop: Option<LogIndex>, now: Time) {
-        self.clock.leader_changed(noop, now);
+        self.clock.leader_changed(noop, self.with_skips(now));
         self.stamped_ms = None;
         self.readings_sent.clear();
         self.is_record_requested = false;
@@ -79,14 +102,14 @@ impl LogTime {
     /// messages of the leader's host have shown that it is alive.
     pub(crate) fn count_time_if_quiescent(&mut self, raft: &Raft, now: Time) {
         if raft.is_quiescent() {
-            self.clock.leader_is_alive(now);
+            self.clock.leader_is_alive(self.with_skips(now));
         }
     }
 
     /// Counts the time until now if the message that the core has just handled came from the leader.
     pub(crate) fn on_message_from(&mut self, member: NodeId, raft: &Raft, now: Time) {
         if raft.leader() == Some(member) && raft.hears_leader(now) {
-            self.clock.leader_is_alive(now);
+            self.clock.leader_is_alive(self.with_skips(now));
         }
     }
 
@@ -105,7 +128,7 @@ impl LogTime {
     /// The state machine has applied the log through `through`, and its log time is `time_ms`.
     fn applied(&mut self, through: LogIndex, time_ms: u64, now: Time) {
         self.applied_time = Duration::from_millis(time_ms);
-        self.clock.applied(through, self.last_command.min(through), self.applied_time, now);
+        self.clock.applied(through, self.last_command.min(through), self.applied_time, self.with_skips(now));
     }
 
     /// Returns whether this leader's state may have a time of more than `lag_max` before that moment. Before the first command, nothing can
@@ -124,13 +147,13 @@ impl LogTime {
 
     /// Returns the log time, if this member leads and has applied its no-op.
     pub(crate) fn leader_time(&self, now: Time) -> Option<Duration> {
-        self.clock.stamp(now)
+        self.clock.stamp(self.with_skips(now))
     }
 
     /// Returns the log time as this member counts it.
     pub(crate) fn present_time(&mut self, raft: &Raft, now: Time) -> Duration {
         self.count_time_if_quiescent(raft, now);
-        self.clock.at(now)
+        self.clock.at(self.with_skips(now))
     }
 
     /// Returns whether the state machine may have been given a command, in this run or an earlier one.
@@ -145,7 +168,7 @@ impl LogTime {
 
     /// A leader that cannot apply its no-op does not know the time. It stamps 0, which leaves the log time as it is.
     fn stamp_at(&self, now: Time) -> LeaderStamp {
-        LeaderStamp { time_ms: self.clock.stamp(now).map_or(0, millis), lifetime_ms: self.lifetime_ms }
+        LeaderStamp { time_ms: self.clock.stamp(self.with_skips(now)).map_or(0, millis), lifetime_ms: self.lifetime_ms }
     }
 
     /// Stamps the commands of sessions, and passes each of them to `then` with its time in milliseconds.
@@ -220,18 +243,19 @@ impl LogTime {
     /// Sends a reading to the member that has sent `message`, if that member needs one.
     pub(in crate::node) fn send_reading_if_needed(&mut self, cx: &PartContext<'_>, to: NodeId, message: &RaftMessage) {
         // The first test is false in a busy group. It saves the lookup, which would wait for memory.
-        if self.clock.reading_for(message, None, cx.now).is_some()
-            && let Some(reading) = self.clock.reading_for(message, self.readings_sent.get(&to).copied(), cx.now)
+        if self.clock.reading_for(message, None, self.with_skips(cx.now)).is_some()
+            && let Some(reading) =
+                self.clock.reading_for(message, self.readings_sent.get(&to).copied(), self.with_skips(cx.now))
             && cx.send(to, Carried::LogTime(reading))
         {
-            self.readings_sent.insert(to, cx.now);
+            self.readings_sent.insert(to, self.with_skips(cx.now));
         }
     }
 
     /// Handles another member's reading of the log time.
     pub(in crate::node) fn receive_reading(&mut self, cx: &PartContext<'_>, from: NodeId, reading: ClockReading) {
         if is_member(cx.raft, from) {
-            self.clock.adopt_reading(reading, cx.now);
+            self.clock.adopt_reading(reading, self.with_skips(cx.now));
         }
     }
 
@@ -263,7 +287,7 @@ impl LogTime {
 
     /// Proposes an entry that only holds the time, if this leader has been idle for long, or a member shuts down.
     pub(in crate::node) fn record_if_due(&mut self, cx: &mut PartContext<'_>) {
-        if self.clock.must_record(self.is_record_requested, cx.now)
+        if self.clock.must_record(self.is_record_requested, self.with_skips(cx.now))
             && proposals::may_propose_own(cx)
             && !cx.condition.builds.is_founding
         {
@@ -350,7 +374,7 @@ mod tests {
 
     /// Returns a member that has been elected at 0 ms, and has applied its no-op.
     fn leader() -> LogTime {
-        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(0));
+        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, None, at_ms(0));
         time.leader_changed(Some(LogIndex::new(1)), at_ms(0));
         time.applied(LogIndex::new(1), 0, at_ms(0));
         time
@@ -358,7 +382,7 @@ mod tests {
 
     #[test]
     fn log_time_advances_with_leaders_clock() {
-        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, at_ms(1_000));
+        let mut time = LogTime::new(Duration::from_millis(500), LogIndex::ZERO, 0, None, at_ms(1_000));
         time.on_snapshot_loaded(LogIndex::new(5), 70_000, at_ms(2_000));
         time.leader_changed(Some(LogIndex::new(6)), at_ms(9_000));
         assert_eq!(stamped(&time, at_ms(9_000)), 0, "the no-op is not applied");

@@ -41,6 +41,8 @@ pub struct OutboxReport {
     pub oldest: Option<u64>,
     /// The lowest id among the failing messages, and the number of its attempts.
     pub oldest_failing: Option<(u64, u32)>,
+    /// The ten failing messages with the lowest ids.
+    pub failing_messages: Vec<FailingMessage>,
     /// The number of messages that were ever dropped.
     pub dropped: u64,
     /// Whether an operator has paused it.
@@ -48,6 +50,20 @@ pub struct OutboxReport {
     /// The id of its last message, if a worker has got one of those that wait.
     #[serde(skip)]
     pub(crate) last_id_if_attempted: Option<u64>,
+}
+
+/// A message of which an attempt has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct FailingMessage {
+    /// Its [id](crate::collections::Delivery::id).
+    pub id: u64,
+    /// The number of its attempts.
+    pub attempts: u32,
+    /// Its [ordering key](crate::collections::Outbox::push_keyed), if it has one.
+    pub ordering_key: Option<std::sync::Arc<str>>,
+    /// Why an attempt has failed. Only [`outboxes_with_reasons`](crate::RaftAdmin::outboxes_with_reasons) asks the workers for that.
+    pub reason: Option<String>,
 }
 
 impl Backlog {

@@ -8,6 +8,7 @@ pub(crate) mod blocking_runtime;
 pub(crate) mod date_and_random;
 pub(crate) mod digest;
 pub(crate) mod dropped_feeds;
+pub(crate) mod duplicates;
 pub(crate) mod hooks;
 pub(crate) mod initial_state;
 pub(crate) mod key_table;

@@ -12,14 +12,14 @@ use serde::Serialize;
 
 use super::date_and_random::GivenDate;
 use super::rollback::Rollback;
-use super::told::{Told, ToldMessage};
+use super::told::{Told, ToldMark, ToldMessage};
 use super::variants::VariantRecorder;
 
 /// The part of an [`ApplyContext`](crate::ApplyContext) for a state machine that contains others.
 #[derive(Debug)]
 pub struct Nesting<'a> {
     /// A value that the enclosing state machine attaches, as a shard does for its entities. The framework leaves it empty.
-    pub extension: Option<Box<dyn Any + Send + Sync>>,
+    pub extension: Option<Box<dyn Requests>>,
     pub(crate) index: LogIndex,
     pub(crate) date: Option<Box<GivenDate>>,
     /// Whether a fixed date and seed stand in for missing ones.
@@ -39,6 +39,25 @@ pub struct Nesting<'a> {
     /// The field with `#[actor]` whose command is being applied.
     pub(crate) actor_field: Option<&'static str>,
     pub(crate) told: Option<Box<Told>>,
+}
+
+/// What a handler has asked of the state machine that encloses it. An atomic handler takes that back if it fails.
+pub trait Requests: Any + Debug + Send + Sync {
+    /// Returns numbers that say how far the requests have come.
+    fn mark(&mut self) -> RequestsMark;
+    /// Drops all that was asked since that mark.
+    fn rewind(&mut self, mark: RequestsMark);
+}
+
+/// See [`Requests::mark`].
+pub type RequestsMark = [u64; 5];
+
+/// What a context has collected before an atomic handler. It leaves out the random numbers, a failed disk, and the need for a revision.
+#[derive(Debug, Clone, Copy)]
+pub struct Mark {
+    told: ToldMark,
+    last_outbox_id: u64,
+    requests: RequestsMark,
 }
 
 /// Decides which handlers of a command run, and learns of those that panic. The methods of [`Nesting`] with the same names explain these.
@@ -108,6 +127,23 @@ impl Nesting<'_> {
         let id = lowest.max(last.saturating_add(1));
         self.last_outbox_id.store(id, Ordering::Relaxed);
         id
+    }
+
+    /// Returns the point to which [`rewind`](Self::rewind) goes back.
+    pub fn mark(&mut self) -> Mark {
+        Mark {
+            told: self.told.as_deref().map(Told::mark).unwrap_or_default(),
+            last_outbox_id: *self.last_outbox_id.get_mut(),
+            requests: self.extension.as_deref_mut().map(Requests::mark).unwrap_or_default(),
+        }
+    }
+
+    /// Undoes what a handler has asked of this context since the mark.
+    #[cold]
+    pub fn rewind(&mut self, mark: Mark) {
+        self.told.iter_mut().for_each(|told| told.rewind(mark.told));
+        *self.last_outbox_id.get_mut() = mark.last_outbox_id;
+        self.extension.iter_mut().for_each(|requests| requests.rewind(mark.requests));
     }
 
     /// Takes the error of [`fail`](crate::ApplyContext::fail), for a state machine that has passed this context to one within itself.

@@ -38,6 +38,11 @@ pub(crate) fn has_job_control(ctx: &ApplyContext<'_>) -> bool {
     ctx.meets(Needs::rules_of(revision::JOB_CONTROL))
 }
 
+/// Before, an outbox refuses a message with an ordering key.
+pub(crate) fn has_ordering_keys(ctx: &ApplyContext<'_>) -> bool {
+    ctx.meets(Needs::rules_of(revision::ORDERING_KEYS))
+}
+
 pub(crate) fn lowest_message_id(ctx: &ApplyContext<'_>) -> LogIndex {
     if has_retries(ctx) { ctx.index().max(first_index_of(ctx.term())) } else { ctx.index() }
 }

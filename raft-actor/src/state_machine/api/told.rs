@@ -20,6 +20,10 @@ pub(crate) struct Told {
     pub(crate) is_being_applied: bool,
 }
 
+/// The numbers of the waiting messages, and of all that were added.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ToldMark(usize, usize);
+
 #[derive(Debug)]
 pub(crate) struct ToldMessage {
     pub(crate) actor: TypeId,
@@ -60,6 +64,16 @@ impl Told {
              of the work to a timer"
         );
         self.waiting.push_back(message);
+    }
+
+    pub(crate) fn mark(&self) -> ToldMark {
+        ToldMark(self.waiting.len(), self.count)
+    }
+
+    /// No message leaves while a handler runs, so those of the handler are the last ones.
+    pub(crate) fn rewind(&mut self, ToldMark(waiting, count): ToldMark) {
+        self.waiting.truncate(waiting);
+        self.count = count;
     }
 
     pub(crate) fn pop(&mut self) -> Option<ToldMessage> {

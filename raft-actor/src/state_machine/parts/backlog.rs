@@ -90,6 +90,11 @@ impl SharedBacklog {
         backlog
     }
 
+    /// Returns the names of all sessions.
+    pub(crate) fn clients(&self) -> Vec<String> {
+        self.sessions.lock().client_names().cloned().collect()
+    }
+
     /// Returns by how much the date of the handlers is ahead of this node's clock.
     pub(crate) fn date_ahead(&self) -> Duration {
         Duration::from_millis(self.sessions.lock().date_ahead_ms(self.clock.unix_ms()))

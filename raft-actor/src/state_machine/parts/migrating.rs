@@ -23,6 +23,8 @@ const READ_BYTES_MAX: usize = 256 << 10;
 pub(crate) enum ForeignLoad {
     /// The state has this build's schema. The value is what the load has left unread, or why it has failed.
     Plain(Result<Unread, String>),
+    /// The state has this build's schema, and rows that break a unique index. The value names them.
+    HasDuplicates(String),
     /// The state has another schema. The value is the digest of the result.
     Migration(Result<u64, MigrationFailure>),
 }

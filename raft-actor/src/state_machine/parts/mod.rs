@@ -10,6 +10,7 @@
 //! | `apply_span` | tells the program's log which command runs |
 //! | `saving`, `streaming` | write and load snapshots |
 //! | `migrating` | runs the migration of a state with another schema |
+//! | `handler_times` | counts the durations and the errors of handlers |
 //! | `slow_clones` | warns when a clone of the state makes the calls wait |
 //! | `replies` | answers the callers of a batch |
 //! | `queries`, `views`, `read_threads`, `waiters` | answer reads |
@@ -23,6 +24,7 @@ pub(crate) mod background;
 pub(crate) mod backlog;
 pub(crate) mod disk_commits;
 pub(crate) mod guard;
+pub(crate) mod handler_times;
 pub(crate) mod migrating;
 pub(crate) mod queries;
 pub(crate) mod read_threads;

@@ -13,6 +13,7 @@ use super::sessions::Sessions;
 use crate::clock::{Clock, SimulatedWork};
 use crate::contained_panics::contain_panic;
 use crate::encoding::skipped::Unread;
+use crate::state_machine::api::duplicates;
 use crate::state_machine::api::machine::StateMachine;
 use crate::state_machine::api::on_disk::OnDisk;
 use crate::state_machine::api::panics::panic_message;
@@ -118,7 +119,9 @@ pub(crate) fn confirm_loaded(
 ) -> Result<bool, SnapshotError> {
     let Some(disk) = disk else { return Ok(false) };
     match trial {
-        Some(ForeignLoad::Plain(Err(_)) | ForeignLoad::Migration(_)) => return Ok(false),
+        Some(ForeignLoad::Plain(Err(_)) | ForeignLoad::HasDuplicates(_) | ForeignLoad::Migration(_)) => {
+            return Ok(false);
+        }
         Some(ForeignLoad::Plain(Ok(unread))) if !unread.is_empty() => sessions.repeat_trial_at_start(),
         Some(ForeignLoad::Plain(Ok(_))) | None => {}
     }
@@ -170,10 +173,11 @@ pub(crate) fn load_foreign<S: StateMachine>(
             digest
         }));
     }
-    ForeignLoad::Plain(match contain_panic(|| load_or_take(machine, &mut body, preloaded)) {
-        Ok(loaded) => loaded.map_err(|error| error.to_string()),
-        Err(panic) => Err(format!("it panicked: {}", panic_message(&*panic))),
-    })
+    match duplicates::during(|| contain_panic(|| load_or_take(machine, &mut body, preloaded))) {
+        (Ok(Err(error)), true) => ForeignLoad::HasDuplicates(error.to_string()),
+        (Ok(loaded), _) => ForeignLoad::Plain(loaded.map_err(|error| error.to_string())),
+        (Err(panic), _) => ForeignLoad::Plain(Err(format!("it panicked: {}", panic_message(&*panic)))),
+    }
 }
 
 /// Like [`load`] after the sessions, and also returns what the state has left unread.

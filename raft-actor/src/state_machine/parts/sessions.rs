@@ -274,6 +274,10 @@ impl Sessions {
         self.time_ms == 0 && self.variants.is_empty()
     }
 
+    pub(crate) fn client_names(&self) -> impl Iterator<Item = &String> {
+        self.clients.keys()
+    }
+
     /// Returns the number of clients that are remembered.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {

@@ -170,6 +170,7 @@ impl<S: StateMachine> MachineRunner<S> {
 
     fn apply_to_machine(&mut self, position: LogPosition, command: S::Command) -> Result<S::Response, EntryError> {
         let _span = self.guard.begin_command(position.index);
+        let _recording = if self.guard.is_replayed(position.index) { None } else { self.record_handlers() };
         self.state.apply(position, command, self.supervision.supervisor(), &mut self.news.needs)
     }
 }

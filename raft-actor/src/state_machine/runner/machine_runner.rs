@@ -21,6 +21,7 @@ use crate::state_machine::parts::apply_note::NoteWriter;
 use crate::state_machine::parts::backlog::BacklogPublisher;
 use crate::state_machine::parts::disk_commits::DiskCommits;
 use crate::state_machine::parts::guard::GuardLink;
+use crate::state_machine::parts::handler_times::{HandlerTimes, Recording};
 use crate::state_machine::parts::read_threads::ReadThreads;
 use crate::state_machine::parts::sessions::CachedSessions;
 use crate::state_machine::parts::slow_clones::SlowClones;
@@ -43,6 +44,8 @@ pub(crate) struct MachineRunner<S: StateMachine> {
     pub(super) feedback: MachineReportRecipients,
     pub(super) clock: Clock,
     pub(super) apply_times: Arc<Histogram>,
+    /// `None` in a fork and in a recovery.
+    pub(super) handler_times: Option<Arc<HandlerTimes>>,
     /// See [`MachineActorSetup::saves_here`].
     pub(super) saves_here: bool,
     pub(super) waiters: Waiters,
@@ -87,6 +90,9 @@ impl<S: StateMachine> MachineRunner<S> {
         let group = owner.group;
         let failed_at = limit.as_ref().and_then(|limit| limit.stop_index());
         let commits = DiskCommits::new(machine.on_disk(), owner, stored, failed_at);
+        if let Some(times) = &setup.handler_times {
+            views.handler_times.get_or_init(|| Arc::clone(times));
+        }
         let publisher = ViewPublisher::new(views, setup.exists);
         let exists = publisher.existence_guard();
         let service = match (setup.standby, setup.guard.loss()) {
@@ -104,7 +110,7 @@ impl<S: StateMachine> MachineRunner<S> {
                 snapshots,
                 exists,
                 rollbacks: Rollbacks::default(),
-                slow_clones: Box::new(SlowClones::new(std::any::type_name::<S>(), clock.clone())),
+                slow_clones: Box::new(SlowClones::new(clock.clone())),
             },
             service,
             duty: setup.duty,
@@ -117,6 +123,7 @@ impl<S: StateMachine> MachineRunner<S> {
             feedback,
             clock,
             apply_times: setup.apply_times,
+            handler_times: setup.handler_times,
             saves_here,
             waiters: Waiters::new(),
             read_threads,
@@ -126,6 +133,11 @@ impl<S: StateMachine> MachineRunner<S> {
 
     pub(super) fn applied(&self) -> LogIndex {
         self.state.applied()
+    }
+
+    /// Lets the handlers that run on this thread count in the metrics.
+    pub(super) fn record_handlers(&self) -> Option<Recording> {
+        self.handler_times.as_ref().map(HandlerTimes::record_on_this_thread)
     }
 
     /// Returns whether the state comes from a replay that may yet turn out wrong. It must then be neither shown nor saved.

@@ -46,6 +46,7 @@ impl<S: StateMachine> MachineRunner<S> {
     }
 
     pub(super) fn answer_each_query(&mut self, callers: &mut AnswerSink) {
+        let _recording = self.record_handlers();
         let ctx = self.state.query_context();
         if let Some(threads) = &self.read_threads {
             for mut caller in callers.take_each() {
@@ -104,6 +105,7 @@ impl<S: StateMachine> MachineRunner<S> {
             return Time::NEVER;
         }
         let ctx = self.state.query_context();
+        let _recording = self.record_handlers();
         let has_topics = self.state.machine.changed_topics().is_some();
         let observe = |query: &[u8], seen| {
             run_encoded_query(&self.state.machine, (&ctx, self.state.sessions.gaps()), query, seen)

@@ -38,7 +38,9 @@ impl<S: StateMachine> Replay<S> {
                     "this build migrates the state, so it never runs the commands of build {name}, even with the option accept_replay. \
                      Start that build for the recovery, and deploy this one afterwards"
                 ),
-                LoadOutcome::Failed(error) | LoadOutcome::NotMigrated(MigrationFailure { why: error, .. }) => {
+                LoadOutcome::Failed(error)
+                | LoadOutcome::HasDuplicates(error)
+                | LoadOutcome::NotMigrated(MigrationFailure { why: error, .. }) => {
                     format!(
                         "this build cannot load the state ({error}). Start build {name} for the recovery, and deploy this one afterwards"
                     )

@@ -75,6 +75,7 @@ pub(crate) struct MachineActorSetup {
     pub(crate) clock: Clock,
     /// Where the actor records how long the entries of each batch take.
     pub(crate) apply_times: Arc<Histogram>,
+    pub(crate) handler_times: Option<Arc<crate::state_machine::parts::handler_times::HandlerTimes>>,
     /// Signals that the state machine and its views no longer exist: this sender is dropped after them, which closes
     /// its channel.
     pub(crate) exists: watch::Sender<()>,
@@ -126,6 +127,7 @@ impl LoadedMachineProgress {
             feedback,
             clock,
             apply_times: Arc::default(),
+            handler_times: None,
             exists: watch::Sender::new(()),
         }
     }

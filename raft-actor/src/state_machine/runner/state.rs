@@ -68,7 +68,11 @@ impl<S: StateMachine> MachineState<S> {
 
     /// Copies the state with this function, and warns of a slow clone.
     pub(super) fn copy_with<T>(&self, copy: fn(&S) -> T) -> T {
-        if Self::is_cloned() { self.slow_clones.time(|| copy(&self.machine)) } else { copy(&self.machine) }
+        if Self::is_cloned() {
+            self.slow_clones.time(std::any::type_name::<S>(), || copy(&self.machine))
+        } else {
+            copy(&self.machine)
+        }
     }
 
     pub(super) fn applied(&self) -> LogIndex {

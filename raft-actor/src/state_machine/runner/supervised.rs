@@ -95,8 +95,8 @@ impl<S: StateMachine> Original for MachineRunner<S> {
         !self.state.sessions.has_time_begun()
     }
 
-    fn slow_clones(&self) -> &SlowClones {
-        &self.state.slow_clones
+    fn slow_clones(&self) -> (&SlowClones, &'static str) {
+        (&self.state.slow_clones, std::any::type_name::<S>())
     }
 
     fn note_rehearsal(&mut self) -> Option<HandlerNotes> {

@@ -41,6 +41,8 @@ pub(super) struct Seen {
     tips: BTreeMap<u64, bool>,
     /// The number of calls that have failed with `Panicked`.
     pub(super) panicked_calls: u64,
+    /// The tips whose reservation has failed, and was undone.
+    pub(super) refused_seats: BTreeSet<u64>,
     pub(super) receipts: BTreeSet<u64>,
     /// Whether the state may have a value that one build cannot read.
     pub(super) has_notes: bool,

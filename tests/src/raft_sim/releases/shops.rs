@@ -24,6 +24,7 @@ use super::handler_runs::{CloneMark, Run, Work};
 use super::ledger::{Ledger, Order, Sale, Ticket, has_receipt};
 use super::migrations::to_cents;
 use super::process::{Client, Process, group_of};
+use super::seating::{Seating, reserve_in};
 use super::{disk_shop, entity_shops};
 use crate::raft_sim::mistakes::workers;
 
@@ -164,6 +165,8 @@ macro_rules! build {
                 $(#[serde(default)] $coupon: Vec<u64>,)?
                 #[actor]
                 books: Books,
+                #[actor]
+                seating: Seating,
                 #[serde(skip)]
                 mark: CloneMark,
             }
@@ -200,11 +203,13 @@ macro_rules! build {
                     run.panic_at_bug(&self.mark);
                 }
 
-                fn thank(&mut self, id: u64) {
+                fn thank(&mut self, id: u64, ctx: &mut ApplyContext<'_>) {
                     self.thanked.push(id);
+                    reserve_in(self, |shop| &mut shop.seating, id, ctx);
                 }
 
                 fn show(&self) -> Ledger {
+                    self.seating.check();
                     Ledger {
                         sales: self.$sales.values().copied().collect(),
                         fired: self.fired.clone(),

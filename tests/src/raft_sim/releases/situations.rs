@@ -35,6 +35,7 @@ impl Operator<'_> {
             let timers = seen.runs.panicked.iter().filter(|run| run.work == Work::Timer);
             counts.release_with_panic_in_timer += timers.count() as u64;
             counts.release_stop_left_call_open += seen.calls_left_open;
+            counts.release_with_undone_error += seen.refused_seats.len() as u64;
             counts.release_with_feed += seen.watchers.switches_in_streams;
             counts.release_with_waiting_read += seen.watchers.waits_across_switches;
         });

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use raft_actor::internal::JobFailure;
 
 use super::EntityAdmin;
 use crate::protocol::{
@@ -24,6 +25,7 @@ impl EntityAdmin {
     }
 
     /// The state of an idle shard has the time of its last entry, so the ages need the clock of its leader. An older build does not tell that.
+    /// The leader also runs the jobs, so it knows why they fail.
     async fn jobs_at_present(&self, shard: u32) -> Option<Vec<JobReport>> {
         let router = &self.router;
         let timeout = self.timeout;
@@ -31,7 +33,16 @@ impl EntityAdmin {
         let group = router.directory.latest().shard(shard)?.group;
         let time: Option<_> = router.ask_host(leader, HostRequest::LogTime(group), timeout).await.ok()?;
         let answer = router.read(shard, ShardQuery::JobsAt(shard, time?), timeout).await.ok()?;
-        if let Ok(ShardAnswer::Jobs(reports)) = answer { Some(reports) } else { None }
+        let Ok(ShardAnswer::Jobs(mut reports)) = answer else { return None };
+        let failing = Vec::from_iter(reports.iter_mut().flat_map(|report| &mut report.oldest_failing));
+        if !failing.is_empty() {
+            let request = HostRequest::JobFailures(failing.iter().map(|job| job.id.clone()).collect());
+            let failures: Vec<JobFailure> = router.ask_host(leader, request, timeout).await.unwrap_or_default();
+            for job in failing {
+                job.reason = failures.iter().find(|failure| failure.id == job.id).map(|failure| failure.reason.clone());
+            }
+        }
+        Some(reports)
     }
 
     /// Keeps the workers of all hosts from claiming the jobs with this name, or lets them again. Running attempts go on. A pause is in

@@ -297,6 +297,12 @@ impl SnapshotStore {
         self.shared.is_closed()
     }
 
+    /// Returns a function for the size of the newest snapshot, which keeps no file open.
+    pub(crate) fn size_of_newest(&self) -> impl Fn() -> u64 + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.upgrade().and_then(|shared| Some(lock(&shared.newest).as_ref()?.id().size_bytes)).unwrap_or(0)
+    }
+
     /// Returns the newest durable snapshot. Never waits for the disk.
     pub(crate) fn newest(&self) -> Option<SnapshotFile> {
         lock(&self.shared.newest).clone()

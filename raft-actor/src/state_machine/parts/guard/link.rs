@@ -94,7 +94,13 @@ impl GuardLink {
     /// Notes that a command is about to change the state, and returns the span of the lines that it logs.
     pub(crate) fn begin_command(&mut self, index: LogIndex) -> EnteredApplySpan {
         self.is_unchecked = true;
-        ApplySpan::enter(self.node, self.group, index, index <= self.replays_through)
+        ApplySpan::enter(self.node, self.group, index, self.is_replayed(index))
+    }
+
+    /// Returns whether the log had this entry before the start.
+    #[inline]
+    pub(crate) fn is_replayed(&self, index: LogIndex) -> bool {
+        index <= self.replays_through
     }
 
     /// Notes that the state has changed without a command.

@@ -23,6 +23,7 @@ pub(crate) fn judge_foreign_load(state: &dyn AnyState, snapshot: &SnapshotFile, 
             LoadOutcome::Migrated { snapshot: snapshot.meta().position.index, digest }
         }
         ForeignLoad::Plain(Err(error)) => return LoadOutcome::Failed(error),
+        ForeignLoad::HasDuplicates(rows) => return LoadOutcome::HasDuplicates(rows),
         ForeignLoad::Migration(Err(failure)) => return LoadOutcome::NotMigrated(failure),
     };
     match renamed_outboxes(state, snapshot) {

@@ -20,7 +20,8 @@ pub(crate) trait Original {
     fn digest(&self) -> Digest;
     /// Returns whether the log time has yet to begin, as before the group's first command.
     fn is_initial(&self) -> bool;
-    fn slow_clones(&self) -> &SlowClones;
+    /// Also returns the name of the state's type.
+    fn slow_clones(&self) -> (&SlowClones, &'static str);
     /// Returns the notes for a rehearsal, if it gets any.
     fn note_rehearsal(&mut self) -> Option<HandlerNotes>;
 }

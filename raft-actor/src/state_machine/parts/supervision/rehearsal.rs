@@ -104,7 +104,8 @@ impl Rehearser {
 
     fn new_fork(&mut self, real: &dyn Original, term: Term, clock: &Clock) -> Option<CurrentFork> {
         let began = clock.now();
-        let forked = real.slow_clones().time(|| silently(|| real.fork()));
+        let (slow_clones, state) = real.slow_clones();
+        let forked = slow_clones.time(state, || silently(|| real.fork()));
         let machine = forked.map_err(|panic| self.report_failed_fork(panic, began)).ok()??;
         let took = clock.now().since(began);
         let renew_at = began.after((took * RENEW_AFTER).max(Duration::from_secs(1)));

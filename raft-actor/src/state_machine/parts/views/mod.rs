@@ -30,12 +30,13 @@
 //! withdraws the last view, it answers the queries that their callers have not taken yet. So a confirmed read has its
 //! answer even after a shutdown, and a caller that does not poll keeps no view alive.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use tokio::sync::watch;
 
+use super::handler_times::HandlerTimes;
 use super::queries::run_query;
 use super::requests::ReadRequests;
 use crate::callers::slots::Outcome;
@@ -72,6 +73,8 @@ pub(crate) struct Views<S: StateMachine> {
     /// Whether the member has yet to catch up after its start, or with the answers that the leader has given for it.
     pub(crate) is_state_behind: AtomicBool,
     lease: SharedLease,
+    /// Set when the state machine starts.
+    pub(crate) handler_times: OnceLock<Arc<HandlerTimes>>,
 }
 
 struct PublishedView<S: StateMachine> {
@@ -91,6 +94,7 @@ impl<S: StateMachine> Views<S> {
             is_open: AtomicBool::new(true),
             is_state_behind: AtomicBool::new(false),
             lease: SharedLease::default(),
+            handler_times: OnceLock::new(),
         }
     }
 
@@ -121,7 +125,7 @@ impl<S: StateMachine> Views<S> {
         if consistency == Consistency::Lease && !self.lease.allows_read(ctx.index(), clock) {
             return Err(query);
         }
-        Ok(run_query(|| view.query_at(ctx, query)).map_err(Into::into))
+        Ok(self.run(view, ctx, query))
     }
 
     /// Answers a query that the state machine's actor has given back to its caller. `take` takes it out of its slot.
@@ -131,6 +135,11 @@ impl<S: StateMachine> Views<S> {
         let query = take();
         let PublishedView { view, ctx, .. } =
             latest.as_deref().expect("returned queries are answered before a withdrawal");
+        self.run(view, ctx, query)
+    }
+
+    fn run(&self, view: &View<S>, ctx: &QueryContext, query: S::Query) -> Outcome<ReadRequests<S>> {
+        let _recording = self.handler_times.get().map(HandlerTimes::record_on_this_thread);
         run_query(|| view.query_at(ctx, query)).map_err(Into::into)
     }
 
